@@ -5,6 +5,7 @@ pub mod args;
 mod check;
 mod following;
 pub mod proposal;
+pub mod publishing;
 pub mod report;
 
 pub use following::follow;

@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::links;
 use crate::listing::{Listing, Part};
 use crate::output::{note, table, time_cell};
+use crate::plan::Origin;
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{ContentValidator, FormatCheck};
 use nacre_shards::key::DEFAULT_GROUP;
@@ -77,28 +78,20 @@ pub fn put(session: &mut Session, put: &PutArgs, check_format: FormatCheck) -> R
         }
     };
     let content = content.map_err(|reason| Error::for_file(&put.file, reason))?;
-    let mut validator = ContentValidator::new(check_format, put.no_validate);
+    let check_format = (!put.no_validate).then_some(check_format);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
     let current = match read_config_and_check_md5(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
-            validator.check(&key, true, "text", &content);
+            let mut validator = ContentValidator::default();
+            validator.check(check_format, &key, true, "text", &content);
             return validator.finish().and(Err(error));
         }
         result => result?,
     };
     let mut metadata = match &current {
         Some(_) if put.if_absent => return Err(Error::Conflict(format!("{key} already exists"))),
-        Some(current) => {
-            reject_client_encrypted(&key, &current.encrypted_data_key, current.is_ciphertext)?;
-            current.metadata.clone()
-        }
-        None => {
-            if !session.namespace_exists()? {
-                // Detect a mistyped namespace: listing fails if it is unknown and has no configs.
-                api::list_configs(session, Some(&key.group))?;
-            }
-            default_metadata(&key)
-        }
+        Some(current) => current.metadata.clone(),
+        None => default_metadata(&key),
     };
     for (field, value) in [
         (&mut metadata.config_type, &put.config_type),
@@ -110,11 +103,9 @@ pub fn put(session: &mut Session, put: &PutArgs, check_format: FormatCheck) -> R
             field.clone_from(value);
         }
     }
-    validator.check(&key, current.is_none(), &metadata.config_type, &content);
-    validator.finish()?;
 
-    let new = Some((&*content, &metadata));
-    SingleWrite { key: &key, current: current.as_ref(), new, mode: &put.write.mode }
+    let (new, origin) = (Some((&*content, &metadata)), Origin::Person(check_format));
+    SingleWrite { key: &key, current: current.as_ref(), new, origin, mode: &put.write.mode }
         .run(session, "Publish")
 }
 
@@ -126,7 +117,8 @@ pub fn delete(
     let key = Key::from(name);
     let current = read_config_and_check_md5(session, &key, write)?
         .ok_or_else(|| not_found_error(session, &key))?;
-    SingleWrite { key: &key, current: Some(&current), new: None, mode: &write.mode }
+    let origin = Origin::Generated;
+    SingleWrite { key: &key, current: Some(&current), new: None, origin, mode: &write.mode }
         .run(session, "Delete")
 }
 
@@ -183,7 +175,11 @@ fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> Resul
         .print_content(&history_entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
-pub fn rollback_config(session: &mut Session, args: &RollbackArgs) -> Result<(), Error> {
+pub fn rollback_config(
+    session: &mut Session,
+    args: &RollbackArgs,
+    check_format: FormatCheck,
+) -> Result<(), Error> {
     let RollbackArgs { data_id, group, to, write, .. } = args;
     let key = Key {
         group: group.as_deref().unwrap_or(DEFAULT_GROUP).to_owned(),
@@ -211,7 +207,9 @@ pub fn rollback_config(session: &mut Session, args: &RollbackArgs) -> Result<(),
         return Err(Error::Input(text));
     }
     let data_key = entry.encrypted_data_key.as_deref().unwrap_or_default();
-    reject_client_encrypted(&key, data_key, entry.is_ciphertext)?;
+    if api::is_client_encrypted(&key, data_key, entry.is_ciphertext) {
+        return Err(api::client_encrypted_error(&key));
+    }
     let stored = entry.ext_info.and_then(|json| serde_json::from_str::<Metadata>(&json).ok());
     let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
     // Restore the config type too, because it describes the content.
@@ -222,8 +220,9 @@ pub fn rollback_config(session: &mut Session, args: &RollbackArgs) -> Result<(),
     };
     let content = entry.content.unwrap_or_default();
 
-    let new = Some((&*content, &metadata));
-    let write = SingleWrite { key: &key, current: current.as_ref(), new, mode: &write.mode };
+    let (new, origin) = (Some((&*content, &metadata)), Origin::Server(check_format));
+    let write =
+        SingleWrite { key: &key, current: current.as_ref(), new, origin, mode: &write.mode };
     write.run(session, "Roll back").map_err(|error| {
         let Error::Denied(text) = &error else { return error };
         match revert::offer(session, &key, &entry.md5) {
@@ -249,14 +248,6 @@ fn read_config_and_check_md5(
         }
         (current, _) => Ok(current),
     }
-}
-
-/// Rejects a config that only its clients can encrypt: a publish would drop its data key.
-fn reject_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Result<(), Error> {
-    if data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") && !is_ciphertext {
-        return Ok(());
-    }
-    Err(Error::Input(format!("{key} is encrypted by a client plugin; publish it with that client")))
 }
 
 fn not_found_error(session: &Session, key: &Key) -> Error {

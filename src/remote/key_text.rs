@@ -113,6 +113,20 @@ impl Review {
     }
 }
 
+/// The diff of two contents of a config, with its secrets masked. If the masks hide a difference,
+/// the changed keys follow.
+pub fn masked_hunks(data_id: &str, config_type: &str, texts: [&str; 2]) -> String {
+    let [before, after] = texts.map(|text| {
+        let (content, r#type) = (text.to_owned(), config_type.to_owned());
+        Some(ItemVersion { content, r#type, ..ItemVersion::default() })
+    });
+    let contents = ItemContents { digest: String::new(), before, after };
+
+    let review = Review::new(data_id, &contents, false);
+    let is_masked = review.hunks != unmasked_hunks(&contents);
+    if is_masked { format!("{}{}", review.hunks, review.summary()) } else { review.hunks }
+}
+
 pub fn unmasked_hunks(ItemContents { before, after, .. }: &ItemContents) -> String {
     let [old, new] = [before, after].map(|side| side.as_ref().map_or("", |it| &it.content));
     unified_diff(old, new)

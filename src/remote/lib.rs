@@ -30,6 +30,7 @@ mod outage;
 pub mod output;
 pub mod parallel;
 mod pasted;
+pub mod plan;
 pub mod request;
 pub mod resolver;
 mod restarts;
@@ -40,14 +41,15 @@ mod site;
 mod status;
 mod sync;
 pub mod timeline;
+pub mod transfer;
 pub mod variable;
 mod watch;
-mod write;
 
 use args::{CommonArgs, ConfigCommand, ConnectionArgs, RemoteCommand, ServiceCommand};
 use change::admin::run_policy_command;
 use client::{Client, Session};
-use config::content::FormatCheck;
+pub use config::api::{Key, Metadata};
+pub use config::content::FormatCheck;
 use config::edit::Edit;
 use config::editor::Editor;
 use error::SUCCESS;
@@ -105,7 +107,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
         }
         RemoteCommand::Namespace { json, connection, command } => {
             let client = connect(connection, context)?;
-            namespace::run(client, Output { json: *json }, command, on_risk)?;
+            namespace::run(client, Output { json: *json }, command, context, on_risk)?;
         }
         RemoteCommand::Problems { namespace, client, json, connection } => {
             let (namespace, output) = (namespace.clone(), Output { json: *json });
@@ -211,7 +213,7 @@ fn run_config(
         ConfigCommand::History(args) => config::history(session, args)?,
         ConfigCommand::Rollback(args) => match args.since {
             Some(since) => config::since::run(session, args, since, on_risk)?,
-            None => config::rollback_config(session, args)?,
+            None => config::rollback_config(session, args, check)?,
         },
         ConfigCommand::Watch { name, count } => watch::watch_config(session, name, *count)?,
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,

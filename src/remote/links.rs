@@ -98,15 +98,15 @@ pub fn overridden_contents(
 }
 
 /// Says which of these configs override a linked one, or uncover it.
-pub fn note_writes(session: &Session, created: &[&Key], deleted: &[&Key]) {
+pub fn note_writes(session: &Session, created: &[Key], deleted: &[Key]) {
     if created.is_empty() && deleted.is_empty() {
         return;
     }
     for LinkedName { group_name, name, source, .. } in linked_configs(session) {
         let key = Key { group: group_name, data_id: name };
-        if created.contains(&&key) {
+        if created.contains(&key) {
             note_override(&key, &source);
-        } else if deleted.contains(&&key) {
+        } else if deleted.contains(&key) {
             note_fallback(&key, &source);
         }
     }

@@ -4,12 +4,14 @@ mod copy;
 mod download;
 pub mod networks;
 
+use crate::Context;
 use crate::args::NamespaceCommand;
 use crate::client::{Client, Session};
 use crate::error::Error;
 use crate::explain;
 use crate::http::{Method, Pair, REQUIRE_COMPLETE};
 use crate::output::{Output, note, pluralize, table};
+use crate::plan::NamespaceDetails;
 use crate::risk::OnRisk;
 use nacre_runtime::escape;
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
@@ -45,19 +47,23 @@ pub fn run(
     client: Client,
     output: Output,
     command: &NamespaceCommand,
+    context: &Context<'_>,
     on_risk: OnRisk,
 ) -> Result<(), Error> {
     let session = |id: &String, client| Session { client, namespace: id.clone(), output };
     let (action, id, dry_run, result) = match command {
         NamespaceCommand::List => return list_namespaces(&client, output),
-        NamespaceCommand::Copy(args) => return copy::run(&mut session(&args.id, client), args),
+        NamespaceCommand::Copy(args) => {
+            return copy::run(&mut session(&args.id, client), args, context.check_format);
+        }
         NamespaceCommand::Download(args) => return download::run(&session(&args.id, client), args),
         NamespaceCommand::Networks(args) => {
             return networks::run(&session(&args.id, client), args, on_risk);
         }
         NamespaceCommand::Create { id, name, description, dry_run } => {
-            let name = name.as_deref().unwrap_or(id);
-            ("create", id, *dry_run, create(&session(id, client), name, description, *dry_run))
+            let name = name.as_ref().unwrap_or(id).clone();
+            let details = NamespaceDetails { name, description: description.clone() };
+            ("create", id, *dry_run, create(&session(id, client), &details, *dry_run))
         }
         NamespaceCommand::Delete { id, force, dry_run } => {
             ("delete", id, *dry_run, delete_namespace(&session(id, client), *force, *dry_run))
@@ -95,8 +101,8 @@ fn list_namespaces(client: &Client, output: Output) -> Result<(), Error> {
     })
 }
 
-fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Result<(), Error> {
-    let id = &*session.namespace;
+pub fn create(session: &Session, details: &NamespaceDetails, dry_run: bool) -> Result<(), Error> {
+    let (id, name, description) = (&*session.namespace, &*details.name, &*details.description);
     check_namespace_id(id).map_err(Error::Input)?;
     if name.trim().is_empty() || name.contains(ILLEGAL_IN_NAME) {
         let illegal = String::from_iter(ILLEGAL_IN_NAME);

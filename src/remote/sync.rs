@@ -1,6 +1,6 @@
 //! Synchronizes configs with a directory: `nacre config pull`, `diff` and `apply`.
 
-mod batch;
+mod baselines;
 mod directory;
 mod names;
 mod order;
@@ -18,11 +18,12 @@ use crate::args::{ApplyArgs, DiffArgs, DirectoryScope, PullArgs};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, ContentValidator, FormatCheck};
-use crate::config::delivery::{self, ExpectedVersion};
+use crate::config::delivery::ExpectedVersion;
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
+use crate::plan::{PROPOSAL_HINT, Plan};
 use crate::{key_text, links, parallel, pasted};
-use batch::NO_BASELINES;
+use baselines::NO_BASELINES;
 use directory::ConfigDirectory;
 use nacre_terminal::colour::mark_diff;
 use order::OutdatedReason;
@@ -51,7 +52,7 @@ pub fn pull(session: &Session, pull: &PullArgs) -> Result<(), Error> {
     let remedy = "Commit or copy your edits, then use --force and merge them.";
     let mut report = SyncReport::start(session.output, &workspace.items, pull.dry_run, remedy)?;
     if pull.dry_run {
-        workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
+        report.add_writes(&workspace.items);
         return report.summarize(Ok(()), &[]);
     }
     let directory = match workspace.directory.take() {
@@ -100,7 +101,8 @@ pub fn diff(
     show_secrets: bool,
     check_format: FormatCheck,
 ) -> Result<u8, Error> {
-    let mut workspace = plan_apply(session, diff, PlanMode::Diff, check_format)?;
+    let mut workspace = plan_apply(session, diff, PlanMode::Diff)?;
+    preview_checks(session, &workspace, (!diff.no_validate).then_some(check_format))?;
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
     let (mut changes, mut text) = (Vec::new(), String::new());
     let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
@@ -159,10 +161,14 @@ pub fn diff(
     Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { EXIT_NEGATIVE })
 }
 
-pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) -> Result<(), Error> {
+pub fn apply(
+    session: &mut Session,
+    apply: &ApplyArgs,
+    check_format: FormatCheck,
+) -> Result<(), Error> {
     let mode = &apply.mode;
     let mut workspace =
-        plan_apply(session, &apply.changes, PlanMode::Apply { force: apply.force }, check_format)?;
+        plan_apply(session, &apply.changes, PlanMode::Apply { force: apply.force })?;
     if !apply.force {
         workspace.check_sync_target("run config diff first")?;
     }
@@ -175,72 +181,106 @@ pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) ->
     let open = &OpenChanges::fetch(session, &workspace, apply.changes.scope.group.as_deref())?;
     open.check_may_cancel()?;
 
-    let writes = workspace.items.iter().filter(|item| item.action.is_write());
-    let written: Vec<_> = writes.map(|item| item.key.clone()).collect();
-    let is_proposal = apply.mode.proposal.is_proposal_requested() && !written.is_empty();
-    if apply.mode.comment.is_some() && !is_proposal {
+    let has_writes = workspace.items.iter().any(|item| item.action.is_write());
+    let is_proposal = mode.proposal.is_proposal_requested() && has_writes;
+    if is_proposal && !workspace.has_baselines {
+        return Err(Error::Request(format!("changes are unavailable, because {NO_BASELINES}")));
+    }
+    if mode.comment.is_some() && !is_proposal {
         warn_if_comment_is_unused(&workspace.items);
     }
+
+    let mut plan = upload::build_plan(session, &mut workspace, apply, open, check_format)?;
+    let checked = plan.check(session);
     if mode.dry_run {
         open.superseded.iter().for_each(|it| note(&format!("apply would cancel change {}", it.id)));
-        let result = match is_proposal {
-            true => proposal::check(session, &mut workspace, apply, open, &mut report),
-            false => check_writes(session, &mut workspace, apply, open, &mut report),
+        let result = match checked {
+            // If only a policy denies the direct write, the files are checked as a proposal.
+            Err(Error::Denied(text)) if text.ends_with(PROPOSAL_HINT) => {
+                note("warning: a policy covers these configs, so apply them with --propose");
+                plan.check_as_proposal(session)
+            }
+            result => result.and_then(|()| plan.apply(session)),
         };
+        if result.is_ok() {
+            report.add_writes(&workspace.items);
+        }
         return report.summarize(result, &[]);
     }
     if is_proposal {
-        return proposal::submit(session, &mut workspace, apply, open, &mut report);
+        checked?;
+        return proposal::submit(
+            session,
+            &mut workspace,
+            apply,
+            open,
+            plan.into_draft(),
+            &mut report,
+        );
     }
 
-    // Save the state now, so that a read-only directory fails before the first publish.
-    workspace.save()?;
-    let expected = if mode.wait { expected_versions(&workspace.items) } else { Vec::new() };
-    let result = upload::write_changes(session, &mut workspace, apply, &mut report)
-        .and_then(|()| pending::cancel_changes(session, open.superseded_by_write(&written)))
-        .and_then(|()| upload::confirm_unchanged(session, &workspace))
-        .and_then(|()| upload::log_no_op_apply(session, &workspace));
-    if result.is_ok() {
-        workspace.record_applied_digest();
-        upload::record_unchanged_baselines(session, &workspace, apply.force);
-    }
-    let result = result.and(workspace.save());
-    let pending = match mode.wait && result.is_ok() {
-        true => delivery::wait_for_delivery(session, expected, mode.wait_timeout),
-        false => Vec::new(),
-    };
-    report.summarize(result.and(delivery::fail_if_undelivered(&pending)), &pending)
+    let result =
+        checked.and_then(|()| write(session, &mut workspace, apply, open, &mut plan, &mut report));
+    report.summarize(result, &plan.pending)
 }
 
-/// The dry run of a direct apply. If only a policy denies it, it checks the files as a proposal.
-fn check_writes(
-    session: &Session,
+/// Applies the plan directly, and records the result on the server and in the working copy.
+fn write(
+    session: &mut Session,
     workspace: &mut Workspace,
     apply: &ApplyArgs,
     open: &OpenChanges,
+    plan: &mut Plan<'_>,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
-    let denial = match upload::write_changes(session, workspace, apply, report) {
-        Err(denial @ Error::Denied(_)) if workspace.has_baselines => denial,
-        result => return result,
-    };
-    if !crate::change::admin::has_policies(session) {
-        return Err(denial);
-    }
+    // Save the state now, so that a read-only directory fails before the first publish.
+    workspace.save()?;
+    let result = plan.apply(session);
 
-    proposal::check(session, workspace, apply, open, report)?;
-    note("warning: a policy covers these configs, so apply them with --propose");
-    Ok(())
+    let (mut written, mut unchanged) = (Vec::new(), Vec::new());
+    for item in &mut workspace.items {
+        if plan.written.contains(&(session.namespace.clone(), item.key.clone())) {
+            item.set_synchronized(item.versions.file.clone());
+            report.add(item);
+            written.push(item.key.clone());
+        } else if let Some(md5) = item.versions.file.clone() {
+            unchanged.push(ExpectedVersion { key: item.key.clone(), md5 });
+        }
+    }
+    plan.await_unchanged(unchanged);
+
+    let result = result
+        .and_then(|()| pending::cancel_changes(session, open.superseded_by_write(&written)))
+        .and_then(|()| upload::confirm_unchanged(session, workspace))
+        .and_then(|()| upload::log_no_op_apply(session, workspace));
+    if result.is_ok() {
+        workspace.record_applied_digest();
+        upload::record_unchanged_baselines(session, workspace, apply.force);
+    }
+    result.and(workspace.save()).and_then(|()| plan.wait(session))
 }
 
-/// Returns the config versions that `--wait` expects clients to receive. Includes unchanged
-/// configs, because an earlier run may have just published them.
-fn expected_versions(items: &[Item]) -> Vec<ExpectedVersion> {
-    let version = |item: &Item| ExpectedVersion {
-        key: item.key.clone(),
-        md5: item.versions.file.clone().unwrap_or_default(),
-    };
-    items.iter().filter(|it| it.content.is_some() || it.action.is_write()).map(version).collect()
+/// The checks of `apply` that need no write permission.
+fn preview_checks(
+    session: &Session,
+    workspace: &Workspace,
+    check_format: Option<FormatCheck>,
+) -> Result<(), Error> {
+    let mut validator = ContentValidator::default();
+    for item in workspace.items.iter().filter(|item| item.action != Action::Unchanged) {
+        let Some(content) = &item.content else { continue };
+        let by_extension = content::type_by_extension(&item.key.data_id);
+        let config_type = item.config_type.as_deref().unwrap_or(by_extension);
+        validator.check(check_format, &item.key, item.config_type.is_none(), config_type, content);
+    }
+    validator.finish()?;
+
+    let [created, deleted] = [Action::Create, Action::Delete].map(|action| {
+        let items = workspace.items.iter().filter(|it| it.action == action);
+        Vec::from_iter(items.map(|it| it.key.clone()))
+    });
+    links::note_writes(session, &created, &deleted);
+    Ok(())
 }
 
 fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -> String {
@@ -305,12 +345,7 @@ enum PlanMode {
     Apply { force: bool },
 }
 
-fn plan_apply(
-    session: &Session,
-    options: &DiffArgs,
-    mode: PlanMode,
-    check_format: FormatCheck,
-) -> Result<Workspace, Error> {
+fn plan_apply(session: &Session, options: &DiffArgs, mode: PlanMode) -> Result<Workspace, Error> {
     let path = &options.scope.directory;
     let decide = |versions: &ConfigVersions| match mode {
         PlanMode::Apply { force } => plan::decide_apply(versions, options.prune, force),
@@ -328,19 +363,6 @@ fn plan_apply(
     }
     let remaining = workspace.items.iter().filter(|item| item.content.is_some() || !options.prune);
     names::check_file_names(remaining.map(|item| &item.key))?;
-    let mut validator = ContentValidator::new(check_format, options.no_validate);
-    for item in workspace.items.iter().filter(|item| item.action != Action::Unchanged) {
-        let Some(content) = &item.content else { continue };
-        let by_extension = content::type_by_extension(&item.key.data_id);
-        let config_type = item.config_type.as_deref().unwrap_or(by_extension);
-        validator.check(&item.key, item.config_type.is_none(), config_type, content);
-    }
-    validator.finish()?;
-
-    let [created, deleted] = [Action::Create, Action::Delete].map(|action| {
-        Vec::from_iter(workspace.items.iter().filter(|it| it.action == action).map(|it| &it.key))
-    });
-    links::note_writes(session, &created, &deleted);
     if !workspace.has_baselines {
         let updated = workspace.items.iter().filter(|item| item.action == Action::Update);
         let unverified = updated.filter(|item| item.versions.record.base != item.versions.server);

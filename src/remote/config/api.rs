@@ -3,14 +3,9 @@
 use crate::args::ConfigName;
 use crate::client::{PAGE_SIZE, Session};
 use crate::error::Error;
-use crate::http::{Method, NO_CONTENT_MD5, Pair};
-use crate::output::note;
-use crate::request::Encoded;
-use nacre_messages::changes::ItemRequest;
-use nacre_messages::requests::{ApplyBatch, ConfigParams};
-use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
+use crate::http::Pair;
+use nacre_messages::requests::ConfigParams;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::fmt;
 
 const CONFIG_PATH: &str = "/v3/console/cs/config";
@@ -31,12 +26,12 @@ impl Key {
         self.data_id.starts_with("cipher-")
     }
 
-    pub fn config_params(&self, session: &Session) -> ConfigParams {
+    pub(crate) fn config_params(&self, session: &Session) -> ConfigParams {
         ConfigParams::new(&session.namespace, &self.group, &self.data_id)
     }
 
     /// The parameters of Nacos' routes.
-    pub fn query_params<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
+    pub(crate) fn query_params<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
         [("namespaceId", &session.namespace), ("groupName", &self.group), ("dataId", &self.data_id)]
     }
 }
@@ -98,69 +93,18 @@ pub struct Config {
 }
 
 impl Config {
-    /// Warns that a publish or a deletion does not reach the clients of gray releases.
-    pub fn warn_about_gray_releases(&self) {
-        warn_about_gray_releases(&self.key, &self.gray_names);
+    pub fn is_client_encrypted(&self) -> bool {
+        is_client_encrypted(&self.key, &self.encrypted_data_key, self.is_ciphertext)
     }
 }
 
-fn warn_about_gray_releases(key: &Key, names: &[String]) {
-    if !names.is_empty() {
-        let names = names.join(", ");
-        note(&format!("warning: {key} has gray releases, which are still served: {names}"));
-    }
+/// Whether only its clients can encrypt a config, so that a publish would drop its data key.
+pub fn is_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> bool {
+    !data_key.trim().is_empty() && (is_ciphertext || !key.data_id.starts_with("cipher-aes-"))
 }
 
-/// Warns if a config that is about to be created already has gray releases. If the query fails, the
-/// write still proceeds.
-pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
-    let filter = [("orphanedGrays", "true"), ("pageNo", "1"), ("pageSize", "1")];
-    let pairs = [&key.query_params(session)[..], &filter].concat();
-    let page: Value =
-        session.client.get(&format!("{CONFIG_PATH}/list"), &pairs).unwrap_or_default();
-    let names = Vec::<String>::deserialize(&page["pageItems"][0]["grayNames"]);
-    warn_about_gray_releases(key, &names.unwrap_or_default());
-}
-
-pub fn batch_item(
-    action: &str,
-    key: &Key,
-    new: Option<(&str, &Metadata)>,
-    base_md5: Option<&str>,
-) -> Value {
-    let mut item = json!({
-        "action": action,
-        "groupName": key.group,
-        "dataId": key.data_id,
-        "baseMd5": base_md5.unwrap_or_default(),
-    });
-    if let Some((content, metadata)) = new {
-        for (name, value) in publish_form_fields(content, metadata) {
-            item[name] = value.into();
-        }
-    }
-    item
-}
-
-/// The item that publishes `new`, or deletes the config.
-pub fn item_request(
-    key: &Key,
-    new: Option<(&str, &Metadata)>,
-    base_md5: Option<&str>,
-) -> ItemRequest {
-    let action = if new.is_some() { "publish" } else { "delete" };
-    serde_json::from_value(batch_item(action, key, new, base_md5))
-        .expect("an encoded item is valid")
-}
-
-/// Checks permissions, policies and quotas for a write, if the server supports the batch API.
-pub fn dry_run_write(session: &Session, item: &ItemRequest) -> Result<(), Error> {
-    let request = ApplyBatch { namespace: session.namespace_param(), source: None, dry_run: true };
-    let request = Encoded::with_body(&request, &json!({ "items": [item] }));
-    session.client.call(|http| match request.send_to(http) {
-        Err(error) if error.status == 404 => Ok(()),
-        result => result.map(drop),
-    })
+pub fn client_encrypted_error(key: &Key) -> Error {
+    Error::Input(format!("{key} is encrypted by a client plugin; publish it with that client"))
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -276,71 +220,6 @@ pub fn find_groups(session: &Session, data_id: &str) -> Result<Vec<String>, Erro
     let all: Vec<Key> =
         session.client.get_paged(&format!("{CONFIG_PATH}/list"), &pairs, PAGE_SIZE)?;
     Ok(all.into_iter().filter(|key| key.data_id == data_id).map(|key| key.group).collect())
-}
-
-pub fn publish_form_fields<'a>(content: &'a str, metadata: &'a Metadata) -> Vec<Pair<'a>> {
-    let attributes = ConfigAttributes {
-        config_type: Some(&metadata.config_type),
-        // The commands publish only plain text.
-        encrypted_data_key: None,
-        app_name: Some(&metadata.app),
-        tags: Some(&metadata.tags),
-        description: Some(&metadata.description),
-        usage: Some(&metadata.usage),
-        effect: Some(&metadata.effect),
-        schema: Some(&metadata.schema),
-    };
-
-    let mut fields = vec![("content", content)];
-    for (name, value) in PARAMETERS.zip(attributes).into_fields() {
-        if let Some(value) = value {
-            fields.push((name, value.as_str()));
-        }
-    }
-    fields
-}
-
-/// Publishes with compare-and-set: the config must have `expected_md5`, or be absent if `None`.
-pub fn publish(
-    session: &Session,
-    key: &Key,
-    content: &str,
-    metadata: &Metadata,
-    expected_md5: Option<&str>,
-    comment: Option<&str>,
-) -> Result<(), Error> {
-    let fields = publish_form_fields(content, metadata);
-    let mut pairs = [&key.query_params(session)[..], &fields].concat();
-    pairs.extend(comment.map(|comment| ("comment", comment)));
-    let headers = [("casMd5", expected_md5.unwrap_or(NO_CONTENT_MD5))];
-    match session.client.call(|http| http.json(Method::Post, CONFIG_PATH, &pairs, &headers)) {
-        // The conflict may be with an earlier attempt that succeeded but whose response was lost.
-        Err(Error::Conflict(_)) => match get_config(session, key)? {
-            Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
-            _ => Err(concurrent_change_error(key)),
-        },
-        result => check_write_result(result, "publish", key),
-    }
-}
-
-pub fn delete_config(session: &Session, key: &Key) -> Result<(), Error> {
-    let pairs = key.query_params(session);
-    check_write_result(
-        session.client.call(|http| http.json(Method::Delete, CONFIG_PATH, &pairs, &[])),
-        "delete",
-        key,
-    )
-}
-
-fn check_write_result(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
-    match result {
-        Ok(Value::Bool(true)) => Ok(()),
-        Ok(other) => Err(Error::Request(format!("failed to {verb} {key}: response {other}"))),
-        Err(error @ Error::Unavailable(_)) => {
-            Err(error.context(format_args!("the request to {verb} {key} has an unknown outcome")))
-        }
-        Err(error) => Err(error.context(format_args!("failed to {verb} {key}"))),
-    }
 }
 
 pub fn concurrent_change_error(key: &Key) -> Error {

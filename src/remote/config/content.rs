@@ -50,24 +50,27 @@ pub fn type_by_extension(data_id: &str) -> &'static str {
 }
 
 /// Collects validation errors of config contents, so that one run reports all of them.
+#[derive(Default)]
 pub struct ContentValidator {
-    /// The syntax checker for config contents; `None` with `--no-validate`.
-    check_format: Option<FormatCheck>,
     problems: Vec<String>,
 }
 
 impl ContentValidator {
-    pub fn new(check_format: FormatCheck, no_validate: bool) -> Self {
-        Self { check_format: (!no_validate).then_some(check_format), problems: Vec::new() }
-    }
-
     /// Checks a config against the server's default rules, and its content against its type.
-    pub fn check(&mut self, key: &Key, is_new: bool, config_type: &str, content: &str) {
+    /// `check_format` is `None` with `--no-validate`.
+    pub fn check(
+        &mut self,
+        check_format: Option<FormatCheck>,
+        key: &Key,
+        is_new: bool,
+        config_type: &str,
+        content: &str,
+    ) {
         let mut report = |problem: &str| self.problems.push(format!("{key}: {problem}"));
         if is_blank(content) {
             return report("the content is empty, which the server does not allow");
         }
-        let Some(check_format) = self.check_format else { return };
+        let Some(check_format) = check_format else { return };
         let rules = ConfigSettings::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
         if is_new && let Err(error) = validate::config::check_name(name, &rules) {

@@ -3,16 +3,16 @@
 use super::api::{self, Config, Key};
 use super::content::{ContentValidator, FormatCheck};
 use super::editor::{Editor, PrivateFile};
+use super::not_found_error;
 use super::single::SingleWrite;
-use super::{not_found_error, reject_client_encrypted};
 use crate::args::EditorArgs;
 use crate::client::Session;
 use crate::error::Error;
 use crate::key_text::{self, Review};
 use crate::output::{note, note_lines};
 use crate::pasted::quote;
+use crate::plan::{Origin, PROPOSAL_HINT};
 use crate::risk;
-use crate::write::PROPOSAL_HINT;
 use nacre_messages::changes::{ItemContents, ItemVersion};
 use nacre_runtime::escape;
 use nacre_terminal::colour::mark_diff;
@@ -32,7 +32,9 @@ impl Edit<'_> {
     pub fn run(&self, session: &mut Session) -> Result<(), Error> {
         let key = Key::from(&self.args.name);
         let base = api::get_config(session, &key)?.ok_or_else(|| not_found_error(session, &key))?;
-        reject_client_encrypted(&key, &base.encrypted_data_key, base.is_ciphertext)?;
+        if base.is_client_encrypted() {
+            return Err(api::client_encrypted_error(&key));
+        }
 
         let file = PrivateFile::create(&key.data_id, &base.content)?;
         // A signal may end this process before it can say where the text is.
@@ -58,6 +60,10 @@ impl Edit<'_> {
         Ok(())
     }
 
+    fn format_check(&self) -> Option<FormatCheck> {
+        (!self.args.no_validate).then_some(self.check_format)
+    }
+
     /// Returns a valid text. At a terminal, the user may correct an invalid one.
     fn edit(&self, file: &PrivateFile, base: &Config) -> Result<String, Error> {
         let mut rejected = None;
@@ -73,8 +79,14 @@ impl Edit<'_> {
                 return Ok(text);
             }
 
-            let mut validator = ContentValidator::new(self.check_format, self.args.no_validate);
-            validator.check(&base.key, false, &base.metadata.config_type, &text);
+            let mut validator = ContentValidator::default();
+            validator.check(
+                self.format_check(),
+                &base.key,
+                false,
+                &base.metadata.config_type,
+                &text,
+            );
             let Err(error) = validator.finish() else { return Ok(text) };
             if !risk::can_ask() || rejected.as_ref() == Some(&text) {
                 return Err(error);
@@ -91,9 +103,11 @@ impl Edit<'_> {
 
     fn publish(&self, session: &mut Session, base: &Config, text: &str) -> Result<(), Error> {
         let (key, mode) = (&base.key, &self.args.mode);
+        let origin = Origin::Person(self.format_check());
         if text == base.content {
             let new = Some((text, &base.metadata));
-            return SingleWrite { key, current: Some(base), new, mode }.run(session, "Edit");
+            return SingleWrite { key, current: Some(base), new, origin, mode }
+                .run(session, "Edit");
         }
         self.print_difference(session, base, text)?;
 
@@ -104,7 +118,7 @@ impl Edit<'_> {
         })?;
 
         let new = Some((text, &current.metadata));
-        SingleWrite { key, current: Some(&current), new, mode }.run(session, "Edit")
+        SingleWrite { key, current: Some(&current), new, origin, mode }.run(session, "Edit")
     }
 
     fn print_difference(&self, session: &Session, base: &Config, text: &str) -> Result<(), Error> {

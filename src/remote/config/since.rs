@@ -2,7 +2,7 @@
 
 use super::api::{self, Key};
 use crate::args::rollback::RollbackArgs;
-use crate::change::{proposal, status_text};
+use crate::change::{proposal, publishing, status_text};
 use crate::client::Session;
 use crate::error::{Error, format_list};
 use crate::namespace::warn_if_unknown;
@@ -10,7 +10,6 @@ use crate::output::local_time;
 use crate::output::{note, pluralize};
 use crate::risk::OnRisk;
 use crate::timeline::period::{self, TimeSpec};
-use crate::write;
 use nacre_messages::changes::Change;
 use nacre_messages::requests::{PreviewRollback, RollbackParams, SubmitRollback};
 use nacre_messages::rollback::{
@@ -206,7 +205,7 @@ impl Rollback<'_> {
             if let Some(mut change) = result.change {
                 // `outcome` reports the drafts that wait for approvals.
                 let completed = match change.approvals_missing {
-                    0 => write::complete(self.session, &mut change, &self.args.write.mode),
+                    0 => publishing::complete(self.session, &mut change, &self.args.write.mode),
                     _ => Ok(()),
                 };
                 self.changes.push(change);

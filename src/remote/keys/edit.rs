@@ -4,7 +4,6 @@ use super::submit::submit;
 use super::{api, compare};
 use crate::args::keys::{EditArgs, PromoteArgs, ReplaceArgs, SubmitArgs};
 use crate::client::Session;
-use crate::config::api::list_configs;
 use crate::error::{Error, format_list};
 use crate::key_text::{file_name, key_name, note_skipped};
 use crate::output::{note, pluralize};
@@ -139,7 +138,7 @@ fn edit_config(
         .client
         .send_with_body(&PreviewKeyEdits { show_secrets: args.secrets.show_secrets }, request)?;
     if !result.file.exists || result.item.is_some() {
-        check_creation(session, &result.file, may_create)?;
+        check_creation(&result.file, may_create)?;
     }
     if result.item.is_none() && !request.edits.is_empty() || result.file.exists {
         api::require_keys(&result.file)?;
@@ -207,13 +206,11 @@ fn note_overrides(
     Ok(())
 }
 
-fn check_creation(session: &Session, file: &KeyFile, may_create: bool) -> Result<(), Error> {
+fn check_creation(file: &KeyFile, may_create: bool) -> Result<(), Error> {
     let name = file_name(file);
     match &file.linked_from {
         None if file.exists => Ok(()),
-        _ if may_create && session.namespace_exists()? => Ok(()),
-        // Listing fails if the namespace is unknown and has no configs.
-        _ if may_create => list_configs(session, Some(&file.group_name)).map(drop),
+        _ if may_create => Ok(()),
         None => Err(Error::NotFound(format!(
             "config {name} does not exist; to create it, add --create"
         ))),

@@ -2,11 +2,10 @@
 
 use crate::args::keys::SubmitArgs;
 use crate::client::Session;
+use crate::config::api::{self, Key};
 use crate::error::Error;
 use crate::key_text::{change_line, file_name};
-use crate::output::{note, pluralize};
-use crate::write::{Route, Submission};
-use nacre_messages::changes::ItemRequest;
+use crate::plan::{Origin, Plan, Route, Write};
 use nacre_messages::keys::{KeyEditResult, KeyFile};
 use nacre_runtime::escape;
 use serde_json::json;
@@ -21,18 +20,18 @@ pub fn submit(
     args: &SubmitArgs,
 ) -> Result<(), Error> {
     let text = String::from_iter(previews.iter().map(|it| describe(it, args.mode.dry_run)));
-    let mut submission = Submission::new(session, &args.mode, Route::Change)?;
-    for (namespace, items) in take_items(&mut previews) {
-        submission.add(&namespace, items, comment);
+    let mut plan = Plan::new(session, &args.mode, Route::Change)?;
+    for (namespace, writes) in take_writes(session, &mut previews)? {
+        plan.add(&namespace, writes, Some(comment));
     }
-    submission.check(session)?;
-    let result = submission.send(session);
+    plan.check(session)?;
+    let result = plan.apply(session).and_then(|()| plan.wait(session));
 
     let json = json!({
-        "configs": previews, "skipped": skipped, "changes": submission.changes,
+        "configs": previews, "skipped": skipped, "changes": plan.changes,
         "dryRun": args.mode.dry_run,
     });
-    session.output.print(&json, || text + &submission.summary())?;
+    session.output.print(&json, || text + &plan.describe_changes())?;
     result
 }
 
@@ -50,16 +49,21 @@ fn describe(preview: &KeyEditResult, is_dry_run: bool) -> String {
 }
 
 /// Moves the items out of the previews, which are then free of secrets and can be printed.
-fn take_items(previews: &mut [KeyEditResult]) -> BTreeMap<String, Vec<ItemRequest>> {
-    let mut by_namespace: BTreeMap<String, Vec<ItemRequest>> = BTreeMap::new();
+fn take_writes(
+    session: &mut Session,
+    previews: &mut [KeyEditResult],
+) -> Result<BTreeMap<String, Vec<Write>>, Error> {
+    let mut by_namespace: BTreeMap<String, Vec<Write>> = BTreeMap::new();
     for KeyEditResult { file, item, .. } in previews {
         let Some(item) = item.take() else { continue };
-        if file.gray_count > 0 {
-            let releases = pluralize(file.gray_count, "gray release");
-            note(&format!("warning: {} has {releases}, whose content stays", file_name(file)));
-        }
 
-        by_namespace.entry(file.namespace_id.clone()).or_default().push(item);
+        // The preview has only the number of the gray releases, and has refused a rollout.
+        session.namespace.clone_from(&file.namespace_id);
+        let key = Key { group: file.group_name.clone(), data_id: file.data_id.clone() };
+        let current = if file.gray_count > 0 { api::get_config(session, &key)? } else { None };
+
+        let write = Write::from_item(item, current.as_ref(), Origin::Generated);
+        by_namespace.entry(file.namespace_id.clone()).or_default().push(write);
     }
-    by_namespace
+    Ok(by_namespace)
 }

@@ -3,36 +3,18 @@
 use crate::args::{CopyArgs, OnConflict};
 use crate::client::{JOBS, Session};
 use crate::config::api::{self, Config, Key};
+use crate::config::content::FormatCheck;
 use crate::error::{Error, format_list};
 use crate::output::note;
-use crate::write::{Route, Submission};
-use crate::{links, parallel};
-use nacre_messages::changes::ItemRequest;
+use crate::parallel;
+use crate::plan::{NamespaceDetails, Origin, Plan, Route};
+use crate::transfer::{self, Action, Comparison, Incoming};
 use nacre_shards::config::class::ConfigClass;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Action {
-    Create,
-    Update,
-    Skip,
-    Unchanged,
-}
-
-impl Action {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Create => "create",
-            Self::Update => "update",
-            Self::Skip => "skip",
-            Self::Unchanged => "unchanged",
-        }
-    }
-}
-
 /// The session begins in the source namespace.
-pub fn run(session: &mut Session, args: &CopyArgs) -> Result<(), Error> {
+pub fn run(session: &mut Session, args: &CopyArgs, check_format: FormatCheck) -> Result<(), Error> {
     if args.id == args.to {
         return Err(Error::Input(format!("{} is both source and target", args.id)));
     }
@@ -45,35 +27,38 @@ pub fn run(session: &mut Session, args: &CopyArgs) -> Result<(), Error> {
         return Err(Error::Input(hint));
     }
 
-    let mut items = Vec::new();
-    let actions = plan(session, &configs, args.conflict, &mut items)?;
-    let mut submission = Submission::new(session, &args.mode, Route::Batch)?;
-    submission.add(&args.to, items, &format!("Copy from namespace {}", args.id));
-    submission.check(session)?;
-
-    if is_new {
-        let created = super::create(session, &args.to, "", args.mode.dry_run);
-        created.map_err(|error| {
-            error.context(format_args!("failed to create namespace {}", args.to))
-        })?;
+    let configs = configs.into_iter().map(|(key, config)| (key, to_incoming(config))).collect();
+    let Comparison { actions, writes, .. } =
+        transfer::compare(session, configs, args.conflict, Origin::Server(check_format))?;
+    if args.conflict == OnConflict::Abort {
+        reject_conflicts(&actions)?;
     }
-    let result = submission.send(session);
-    if result.is_err() && submission.changes.is_empty() {
+
+    let mut plan = Plan::new(session, &args.mode, Route::Batch)?;
+    plan.add(&args.to, writes, Some(&format!("Copy from namespace {}", args.id)));
+    if is_new {
+        plan.create_namespace(NamespaceDetails { name: args.to.clone(), ..Default::default() });
+    }
+    plan.check(session)?;
+
+    let result = plan.apply(session);
+    if result.is_err() && plan.changes.is_empty() {
         note("the same command continues with the configs that are still missing");
         return result;
     }
+    let result = result.and_then(|()| plan.wait(session));
 
     let rows = actions.iter().map(|(key, action)| json!({ "group": key.group, "dataId": key.data_id, "action": action.name() }));
     let json = json!({
         "id": args.id, "to": args.to, "configs": Vec::from_iter(rows),
-        "changes": submission.changes, "dryRun": args.mode.dry_run,
+        "changes": plan.changes, "dryRun": args.mode.dry_run,
     });
     session.output.print(&json, || {
         let suffix = if args.mode.dry_run { " (dry run)" } else { "" };
         let creation = is_new.then(|| format!("create namespace {}{suffix}\n", args.to));
         let lines =
             actions.iter().map(|(key, action)| format!("{} {key}{suffix}\n", action.name()));
-        creation.into_iter().chain(lines).chain([submission.summary()]).collect()
+        creation.into_iter().chain(lines).chain([plan.describe_changes()]).collect()
     })?;
     result
 }
@@ -123,47 +108,25 @@ fn renamed(data_id: &str, old: &str, new: &str) -> Option<String> {
     })
 }
 
-/// Decides about each config, and adds the writes to `items`.
-fn plan<'a>(
-    session: &Session,
-    configs: &'a BTreeMap<Key, Config>,
-    on_conflict: OnConflict,
-    items: &mut Vec<ItemRequest>,
-) -> Result<Vec<(&'a Key, Action)>, Error> {
-    let keys = Vec::from_iter(configs.keys());
-    let existing = parallel::map(&keys, JOBS, |key| api::get_config(session, key));
-    let existing = existing.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let absent = keys.iter().zip(&existing).filter(|(_, it)| it.is_none()).map(|(key, _)| *key);
-    let linked = links::overridden_contents(session, &Vec::from_iter(absent))?;
-
-    let mut actions = Vec::new();
-    for ((key, config), old) in configs.iter().zip(existing) {
-        // A copy would replace what clients receive through a link, too.
-        let action = match old.as_ref().map(|it| &it.content).or(linked.get(key)) {
-            None => Action::Create,
-            Some(content) if *content == config.content => Action::Unchanged,
-            Some(_) if on_conflict == OnConflict::Overwrite => Action::Update,
-            Some(_) => Action::Skip,
-        };
-        actions.push((key, action));
-
-        if matches!(action, Action::Create | Action::Update) {
-            old.iter().for_each(Config::warn_about_gray_releases);
-            let new = Some((&*config.content, &config.metadata));
-            let mut item = api::item_request(key, new, old.as_ref().map(|it| &*it.md5));
-            item.encrypted_data_key =
-                config.is_ciphertext.then(|| config.encrypted_data_key.clone());
-            items.push(item);
-        }
+/// The server encrypts again what it has decrypted. Any other content is copied as it is stored.
+fn to_incoming(config: Config) -> Incoming {
+    let is_decrypted = !config.is_ciphertext && !config.encrypted_data_key.trim().is_empty();
+    Incoming {
+        content: config.content,
+        metadata: config.metadata,
+        data_key: (!is_decrypted).then_some(config.encrypted_data_key),
+        inherits_attributes: false,
     }
+}
 
+fn reject_conflicts(actions: &[(Key, Action)]) -> Result<(), Error> {
     let skipped = actions.iter().filter(|(_, action)| *action == Action::Skip);
     let skipped = Vec::from_iter(skipped.map(|(key, _)| key.to_string()));
-    if on_conflict == OnConflict::Abort && !skipped.is_empty() {
-        let list =
-            format_list("nothing was copied, because the target has other contents for", &skipped);
-        let remedy = "--conflict skip keeps them, and --conflict overwrite replaces them";
-        return Err(Error::Conflict(format!("{list}\n{remedy}")));
+    if skipped.is_empty() {
+        return Ok(());
     }
-    Ok(actions)
+
+    let heading = "nothing was copied, because the target has other contents or attributes for";
+    let remedy = "--conflict skip keeps them, and --conflict overwrite replaces them";
+    Err(Error::Conflict(format!("{}\n{remedy}", format_list(heading, &skipped))))
 }

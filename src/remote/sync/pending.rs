@@ -78,6 +78,10 @@ impl OpenChanges {
         )))
     }
 
+    pub fn contains(&self, id: u64) -> bool {
+        self.superseded.iter().chain(&self.current).any(|change| change.id == id)
+    }
+
     fn rollouts(&self) -> impl Iterator<Item = &Change> {
         self.current.iter().filter(|change| !change.is_draft())
     }

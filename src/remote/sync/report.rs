@@ -71,6 +71,10 @@ impl SyncReport {
         }
     }
 
+    pub fn add_writes(&mut self, items: &[Item]) {
+        items.iter().filter(|item| item.action.is_write()).for_each(|item| self.add(item));
+    }
+
     pub fn summarize(
         &mut self,
         result: Result<(), Error>,

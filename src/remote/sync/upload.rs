@@ -1,93 +1,68 @@
 //! Sends the writes of `nacre config apply`, and baselines of unchanged configs, to the server.
 
-use super::batch::{self, BatchPurpose};
 use super::download_configs;
+use super::pending::OpenChanges;
 use super::plan::{Action, Owner};
-use super::report::SyncReport;
 use super::workspace::{Item, Workspace};
 use crate::args::ApplyArgs;
-use crate::client::{JOBS, Session};
-use crate::config::{api, default_metadata};
+use crate::client::Session;
+use crate::config::content::FormatCheck;
+use crate::config::default_metadata;
 use crate::error::Error;
 use crate::output::{note, pluralize};
-use crate::parallel;
-use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
+use crate::plan::{Origin, Plan, Route, Write, batches};
+use nacre_messages::changes::{ItemAction, ItemRequest};
 
-/// Performs the planned writes, or only checks them in a dry run.
-pub fn write_changes(
+/// Builds the plan of the files that differ. Existing configs keep their attributes.
+///
+/// A draft omits what a rollout already has. It could never be published otherwise: it would
+/// overlap the rollout, and be stale after it.
+pub fn build_plan<'a>(
     session: &Session,
     workspace: &mut Workspace,
-    apply: &ApplyArgs,
-    report: &mut SyncReport,
-) -> Result<(), Error> {
-    let comment = apply.mode.comment.as_deref();
-    let mut entry = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json);
+    apply: &'a ApplyArgs,
+    open: &OpenChanges,
+    check_format: FormatCheck,
+) -> Result<Plan<'a>, Error> {
     let source = if workspace.has_baselines { &*workspace.source } else { "" };
-    let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    // Sort deletions last, so that a rename split across batches creates the new config first.
-    items.sort_by_key(|item| item.action == Action::Delete);
-    let encoded = encode_batch_items(session, &mut items, comment)?;
-    let batches = batch::batches(&encoded);
-    if batches.len() > 1 {
-        note(&format!(
-            "warning: {} changes are too large for one atomic batch ({BATCH_ITEMS_MAX} configs, \
-             {} MiB), so they are applied in {} batches",
-            items.len(),
-            BATCH_BYTES_MAX >> 20,
-            batches.len()
-        ));
-    }
-    if apply.mode.dry_run || batches.len() > 1 {
-        let check =
-            |encoded: &&[String]| batch::send(session, source, encoded, BatchPurpose::Check);
-        batches.iter().try_for_each(check).map_err(|error| error.context("nothing was changed"))?;
-    }
-    if apply.mode.dry_run {
-        items.iter().for_each(|item| report.add(item));
-        return Ok(());
-    }
-    let (mut rest, group) = (&mut items[..], apply.changes.scope.group.as_deref());
-    for encoded in batches {
-        let items;
-        (items, rest) = rest.split_at_mut(encoded.len());
-        match batch::send(session, source, encoded, BatchPurpose::Write(entry.take().as_ref())) {
-            // The conflict may come from an earlier attempt that succeeded but lost its response.
-            Err(Error::Conflict(_)) if batch::all_applied(session, group, items) => {}
-            Err(error @ Error::Unavailable(_)) => {
-                return Err(error.context("the batch was applied either completely or not at all"));
-            }
-            result => result.map_err(|error| error.context("the batch was rejected"))?,
-        }
-        for item in items {
-            item.set_synchronized(item.versions.file.clone());
-            report.add(item);
-        }
-    }
-    Ok(())
-}
+    let entry = workspace.apply_log_entry();
+    let revision = entry.as_ref().map(|it| it.revision.clone()).filter(|it| !it.is_empty());
+    let mut plan = Plan::new(session, &apply.mode, Route::Batch)?.with_source(source, entry);
 
-/// Encodes the batch items, adding each config's current metadata so that the publish keeps it.
-pub fn encode_batch_items(
-    session: &Session,
-    items: &mut [&mut Item],
-    comment: Option<&str>,
-) -> Result<Vec<String>, Error> {
-    let created: Vec<_> = items.iter().filter(|item| item.versions.server.is_none()).collect();
-    parallel::map(&created, JOBS, |item| {
-        api::warn_about_orphaned_gray_releases(session, &item.key)
-    });
-    let mut encoded = Vec::new();
-    download_configs(session, items, |item, current| {
-        current.inspect(|config| config.warn_about_gray_releases());
+    let is_draft = plan.route() == Route::Change;
+    let is_planned =
+        |item: &&mut Item| item.action.is_write() && !(is_draft && open.is_rolling_out(&item.key));
+    let mut items: Vec<_> = workspace.items.iter_mut().filter(is_planned).collect();
+
+    let origin = Origin::Person((!apply.changes.no_validate).then_some(check_format));
+    let mut writes = Vec::new();
+    download_configs(session, &mut items, |item, current| {
         let metadata =
             current.map_or_else(|| default_metadata(&item.key), |it| it.metadata.clone());
-        encoded.push(match item.content {
-            Some(_) => batch::encode(item, "publish", Some((&metadata, comment))),
-            None => batch::encode(item, "delete", None),
-        });
+        let new = item.content.as_deref().map(|content| (content, &metadata));
+
+        // The apply cancels the rollouts of its own source.
+        let mut write = Write::new(&item.key, current, new, origin);
+        write.rollout.take_if(|id| apply.force || open.contains(*id));
+        writes.push(write);
         Ok(())
     })?;
-    Ok(encoded)
+
+    let comment = revision.filter(|_| is_draft).map(|it| format!("Revision {it}"));
+    plan.add(&session.namespace, writes, comment.as_deref());
+    Ok(plan)
+}
+
+/// The item that only requires the server's version, and may record it as a baseline.
+fn confirmation(item: &Item, action: ItemAction) -> Write {
+    let request = ItemRequest {
+        action,
+        group_name: item.key.group.clone(),
+        data_id: item.key.data_id.clone(),
+        base_md5: item.versions.server.clone().unwrap_or_default(),
+        ..ItemRequest::default()
+    };
+    Write::from_item(request, None, Origin::Generated)
 }
 
 /// If the apply wrote nothing, confirms through the Raft log that the configs are unchanged.
@@ -98,9 +73,9 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
         return Ok(());
     }
     let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
-    let encoded: Vec<_> = unchanged.map(|item| batch::encode(item, "keep", None)).collect();
-    for encoded in batch::batches(&encoded) {
-        match batch::send(session, "", encoded, BatchPurpose::Write(None)) {
+    let kept = Vec::from_iter(unchanged.map(|item| confirmation(item, ItemAction::Keep)));
+    for batch in batches::split(&kept, batches::BATCH) {
+        match batches::send(session, batch, "", None) {
             Err(error @ Error::Denied(_)) => {
                 note(&format!("warning: no quorum has confirmed the comparison: {error}"));
                 break;
@@ -114,7 +89,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
 /// Records an apply that wrote nothing in the source's apply log. The log entry is attached to the
 /// first config that the user may write.
 pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), Error> {
-    let Some(entry) = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json) else {
+    let Some(entry) = workspace.apply_log_entry() else {
         return Ok(());
     };
     // Log no apply if files were pulled, because other checkouts do not have those files yet.
@@ -124,8 +99,8 @@ pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), E
     let groups = workspace.items.chunk_by(|one, other| one.key.group == other.key.group);
     let is_unchanged = |item: &&Item| item.action == Action::Unchanged;
     for item in groups.filter_map(|group| group.iter().find(is_unchanged)) {
-        let keep = [batch::encode(item, "keep", None)];
-        match batch::send(session, &workspace.source, &keep, BatchPurpose::Write(Some(&entry))) {
+        let keep = [confirmation(item, ItemAction::Keep)];
+        match batches::send(session, &keep, &workspace.source, Some(&entry)) {
             Err(Error::Denied(_)) => {}
             result => return result.map_err(|error| error.context("failed to record the apply")),
         }
@@ -169,16 +144,16 @@ pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Ite
     }
     let (mut failed, mut first_error) = (0, None);
     for group in items.chunk_by(|one, other| one.0.key.group == other.0.key.group) {
-        let encode = |(item, claims): &(&Item, bool)| {
-            batch::encode(item, if *claims { "claim" } else { "keep" }, None)
+        let confirm = |(item, claims): &(&Item, bool)| {
+            confirmation(item, if *claims { ItemAction::Claim } else { ItemAction::Keep })
         };
-        for encoded in batch::batches(&group.iter().map(encode).collect::<Vec<_>>()) {
+        for batch in batches::split(&Vec::from_iter(group.iter().map(confirm)), batches::BATCH) {
             // Stop sending once the server is unavailable: every further request would time out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
-                && batch::send(session, &workspace.source, encoded, BatchPurpose::Write(None))
+                && batches::send(session, batch, &workspace.source, None)
                     .map_err(|error| first_error.get_or_insert(error))
                     .is_ok();
-            failed += if is_sent { 0 } else { encoded.len() };
+            failed += if is_sent { 0 } else { batch.len() };
         }
     }
     if let Some(error) = first_error {

@@ -1,6 +1,6 @@
 //! Matches up a directory's config files, its recorded sync state and the server's configs.
 
-use super::batch::{self, Baselines, SyncBaseline};
+use super::baselines::{Baselines, SyncBaseline, fetch_baselines};
 use super::directory::ConfigDirectory;
 use super::order::{ApplyCandidate, ApplyLogEntry, OutdatedReason};
 use super::plan::{Action, ConfigVersions, Owner, REASON_NO_FILE};
@@ -85,7 +85,7 @@ impl Workspace {
         };
         // Read baselines last, so that the apply log covers every write seen in the configs.
         let Baselines { unsupported, items: mut baselines, applies } =
-            batch::fetch_baselines(session, group, &source)?;
+            fetch_baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
         baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
