@@ -210,7 +210,8 @@ pub fn is_metadata_file(name: &str) -> bool {
 
 fn unpack_entries(mut entries: Entries, allow_old: bool) -> Result<UnpackedArchive, ArchiveError> {
     let mut text_of = |name: &str| {
-        let text = entries.remove(name)?.text;
+        let text =
+            entries.remove(name)?.text.map(|it| it.trim_start_matches('\u{feff}').to_owned());
         Some(text.map_err(|reason| ArchiveError::Metadata(format!("{name}: {reason}"))))
     };
     if let Some(text) = text_of(METADATA).transpose()? {
@@ -388,13 +389,13 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     Ok(entries)
 }
 
-/// Decodes the text of a zip entry. Plain UTF-8 is not copied.
+/// Decodes the text of a zip entry. A server's content may begin with a byte order mark, so UTF-8
+/// is kept byte for byte.
 fn decode_entry_text(bytes: Vec<u8>) -> Result<String, String> {
     match charset::decode(&bytes).map_err(|error| error.to_string())? {
-        Cow::Borrowed(text) if text.len() == bytes.len() => {}
-        text => return Ok(text.into_owned()),
+        Cow::Borrowed(_) => String::from_utf8(bytes).map_err(|error| error.to_string()),
+        Cow::Owned(text) => Ok(text),
     }
-    String::from_utf8(bytes).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub fn put(session: &mut Session, put: &PutArgs, check_format: FormatCheck) -> R
             File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read_content)
         }
     };
-    let content = content.map_err(|reason| Error::for_file(&put.file, reason))?;
+    let mut content = content.map_err(|reason| Error::for_file(&put.file, reason))?;
     let check_format = (!put.no_validate).then_some(check_format);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
     let current = match read_config_and_check_md5(session, &key, &put.write) {
@@ -88,6 +88,10 @@ pub fn put(session: &mut Session, put: &PutArgs, check_format: FormatCheck) -> R
         }
         result => result?,
     };
+    content::drop_new_mark(&mut content, |it| {
+        current.as_ref().is_some_and(|old| old.content == it)
+    });
+
     let mut metadata = match &current {
         Some(_) if put.if_absent => return Err(Error::Conflict(format!("{key} already exists"))),
         Some(current) => current.metadata.clone(),

@@ -236,7 +236,7 @@ fn non_config_entries_are_reported_and_skipped() {
     ];
     let unpacked = unpack(&zip_file(&entries), true).unwrap();
     let (configs, others) = summarize(&unpacked);
-    assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
+    assert_eq!(configs, ["G/a.yaml yaml \u{feff}a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "__MACOSX/G/._a.yaml", "__MACOSX/._G", ".DS_Store"]);
     assert_eq!(others[4..], ["notes", "G/deeper/c", "../../etc"]);
     assert_eq!(reasons(&unpacked)[0], "line 1 is not UTF-8: save it as UTF-8");
@@ -249,7 +249,7 @@ fn non_config_entries_are_reported_and_skipped() {
     let entries = [&entries[..], &[(METADATA, listed)]].concat();
     let unpacked = unpack(&zip_file(&entries), false).unwrap();
     let (configs, others) = summarize(&unpacked);
-    assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
+    assert_eq!(configs, ["G/a.yaml yaml \u{feff}a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
     let actual_reasons = reasons(&unpacked);
     assert_eq!(actual_reasons[1], "listed in .metadata.yml, but missing from the archive");

@@ -2,14 +2,18 @@
 
 use super::api::Key;
 use crate::error::{Error, format_list};
+use nacre_proto::charset;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::naming::check::{is_blank, is_longer_than};
 use nacre_shards::validate;
+use std::borrow::Cow;
 use std::io::Read;
 
 /// Maximum config file size. It fits the server's default limit: 10 Mi UTF-16 units of 3 bytes.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+pub const MARK: char = '\u{feff}';
 
 /// A function from (config type, content) to the content's syntax errors.
 pub type FormatCheck = fn(&str, &str) -> Vec<String>;
@@ -18,22 +22,27 @@ pub fn md5_hex(content: &str) -> String {
     Md5::digest(content).to_hex()
 }
 
-/// Reads a config's UTF-8 content verbatim, up to `FILE_BYTES_MAX` bytes.
+/// Reads and decodes a person's file, up to `FILE_BYTES_MAX` bytes. A byte order mark of UTF-8
+/// stays; see [`drop_new_mark`].
 pub fn read_content(source: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(format!("larger than {} MiB", FILE_BYTES_MAX >> 20));
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let (bytes, offset) = (error.as_bytes(), error.utf8_error().valid_up_to());
-        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
-            return "not UTF-8: it has a UTF-16 or UTF-32 byte order mark; save it as UTF-8".into();
-        }
-        let line = 1 + bytes[..offset].iter().filter(|byte| **byte == b'\n').count();
-        let byte = bytes[offset];
-        format!("not UTF-8: invalid byte {byte:#04x} in line {line}; save it as UTF-8")
+
+    // A pulled file has whatever the server has, even a NUL. The validator refuses a new one.
+    String::from_utf8(bytes).or_else(|error| {
+        charset::decode(error.as_bytes()).map(Cow::into_owned).map_err(|error| error.to_string())
     })
+}
+
+/// Removes a byte order mark, which `java.util.Properties` takes for a part of the first key. It
+/// stays if the server has, or had, this very content, as after a pull.
+pub fn drop_new_mark(content: &mut String, is_known: impl FnOnce(&str) -> bool) {
+    if content.starts_with(MARK) && !is_known(content) {
+        content.remove(0);
+    }
 }
 
 pub fn type_by_extension(data_id: &str) -> &'static str {

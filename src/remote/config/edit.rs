@@ -1,7 +1,7 @@
 //! `nacre config edit`. The edited file is deleted only if the server has its text.
 
 use super::api::{self, Config, Key};
-use super::content::{ContentValidator, FormatCheck};
+use super::content::{self, ContentValidator, FormatCheck};
 use super::editor::{Editor, PrivateFile};
 use super::not_found_error;
 use super::single::SingleWrite;
@@ -69,7 +69,8 @@ impl Edit<'_> {
         let mut rejected = None;
         loop {
             let duration = self.editor.open(file)?;
-            let text = without_added_line_break(&base.content, &file.read()?).to_owned();
+            let mut text = without_added_line_break(&base.content, &file.read()?).to_owned();
+            content::drop_new_mark(&mut text, |it| it == base.content);
             if text == base.content {
                 if duration < WAITING_EDITOR_MIN {
                     note(

@@ -184,7 +184,8 @@ impl ConfigDirectory {
     ) -> Result<(), Error> {
         let group = self.create_subdirectory(&names::encode_file_name(&key.group))?;
         let name = names::encode_file_name(&key.data_id);
-        if group.read(&name)?.as_deref() != old {
+        let unmarked = |text: &str| text.trim_start_matches(content::MARK).to_owned();
+        if group.read(&name)?.as_deref().map(unmarked) != old.map(unmarked) {
             return Err(Error::Conflict(format!(
                 "{} was edited during the pull",
                 names::path_of(key)

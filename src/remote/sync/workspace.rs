@@ -32,6 +32,16 @@ impl Item {
         Self { key, versions, content: None, config_type: None, action: Action::Unchanged }
     }
 
+    fn drop_new_mark(&mut self) {
+        let ConfigVersions { file, server, baseline, record, .. } = &mut self.versions;
+        let Some(text) = self.content.as_mut().filter(|it| it.starts_with(content::MARK)) else {
+            return;
+        };
+
+        content::drop_new_mark(text, |_| [&*server, &*baseline, &record.base].contains(&&*file));
+        *file = Some(content::md5_hex(text));
+    }
+
     /// Records that the file and the server's config both have this MD5 (`None`: neither exists).
     pub fn set_synchronized(&mut self, md5: Option<String>) {
         self.versions.record = Record { base: md5, ..Record::default() };
@@ -104,6 +114,7 @@ impl Workspace {
             if record.proposed.as_deref() == Some(server.as_deref().unwrap_or_default()) {
                 item.set_synchronized(server.clone());
             }
+            item.drop_new_mark();
             item.versions.has_baselines = unsupported.is_none();
             item.action = decide(&item.versions);
             if item.action == Action::Unchanged {
