@@ -2,6 +2,7 @@
 
 mod baselines;
 mod directory;
+mod failed;
 mod names;
 mod order;
 mod pending;
@@ -49,6 +50,13 @@ pub fn pull(session: &Session, pull: &PullArgs) -> Result<(), Error> {
         workspace.check_sync_target("use --force")?;
     }
     names::check_file_names(workspace.items.iter().map(|item| &item.key))?;
+
+    // The failed change keeps this content, so it is no local edit that could be lost.
+    failed::mark_repeats(session, &mut workspace)?;
+    for item in workspace.items.iter_mut().filter(|it| is_restored_by_pull(it)) {
+        item.action = Action::Update;
+    }
+
     let remedy = "Commit or copy your edits, then use --force and merge them.";
     let mut report = SyncReport::start(session.output, &workspace.items, pull.dry_run, remedy)?;
     if pull.dry_run {
@@ -285,6 +293,20 @@ fn preview_checks(
 
 fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -> String {
     let arguments = scope_arguments(&options.scope);
+    let mut repeated =
+        workspace.items.iter().filter(|it| it.action.is_conflict() && it.repeat.is_some());
+    if let Some(failed) = repeated.clone().find_map(|it| it.repeat) {
+        let undo = match repeated.any(is_restored_by_pull) {
+            true => {
+                let pull = session.command(&format!("config pull {arguments}"));
+                format!("To undo the edit, run this and commit the files:\n  {pull}")
+            }
+            false => "Undo the edit in the files, as with git revert, or correct it.".to_owned(),
+        };
+        let retry = session.command(&format!("change retry {}", failed.change));
+        return format!("{undo}\nIf the failure had another cause, try it again:\n  {retry}");
+    }
+
     let mut conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
     let other_source = conflicts.clone().find_map(|item| match &item.versions.owner {
         Owner::Other(source) if item.versions.baseline.is_none() => Some(format!(
@@ -317,6 +339,12 @@ fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -
         session.command(&apply),
         other_source.unwrap_or_default(),
     )
+}
+
+fn is_restored_by_pull(item: &Item) -> bool {
+    item.repeat.is_some_and(|it| it.is_exact)
+        && item.content.is_some()
+        && item.versions.server.is_some()
 }
 
 /// The arguments that select the same files and the same source again.
@@ -357,7 +385,15 @@ fn plan_apply(session: &Session, options: &DiffArgs, mode: PlanMode) -> Result<W
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::for_file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }
-    workspace.detect_outdated_checkout(options, matches!(mode, PlanMode::Apply { force: true }));
+    let is_forced = matches!(mode, PlanMode::Apply { force: true });
+    workspace.detect_outdated_checkout(options, is_forced);
+    if !is_forced && workspace.outdated.is_none() {
+        failed::mark_repeats(session, &mut workspace)?;
+    }
+    for item in workspace.items.iter_mut().filter(|it| it.repeat.is_some() && it.action.is_write())
+    {
+        item.action = Action::Conflict("repeats an edit that has failed and was rolled back");
+    }
     if workspace.items.iter().any(|item| item.action == Action::Delete) {
         source::reject_sparse_checkout(path, options.scope.group.as_deref())?;
     }

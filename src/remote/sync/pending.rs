@@ -9,6 +9,9 @@ use crate::output::note;
 use nacre_messages::changes::{Change, ChangeItem};
 use nacre_messages::requests::ListChanges;
 
+/// The comment with which an apply cancels a change.
+pub const SUPERSEDED: &str = "superseded by a later apply of the same source";
+
 fn is_for(item: &ChangeItem, key: &Key) -> bool {
     item.group_name == key.group && item.data_id == key.data_id
 }
@@ -128,7 +131,7 @@ pub fn cancel_changes<'a>(
 ) -> Result<(), Error> {
     for change in changes {
         let id = change.id;
-        let comment = Some("superseded by a later apply of the same source".to_owned());
+        let comment = Some(SUPERSEDED.to_owned());
         let target = ChangeTarget { id, digest: Some(change.digest.clone()), comment };
 
         match change::send_action(session, &target, cancel_action(change)) {

@@ -27,6 +27,9 @@ pub fn change_json(item: &Item) -> Value {
 pub fn describe_conflict(item: &Item) -> String {
     let reason = item.action.reason().unwrap_or_default();
     match &item.versions.owner {
+        _ if let Some(repeat) = item.repeat => {
+            format!("{}: {reason} (change {})", item.key, repeat.change)
+        }
         Owner::Other(source) => format!("{}: {reason} (last applied by source {source})", item.key),
         _ => format!("{}: {reason}", item.key),
     }

@@ -2,6 +2,7 @@
 
 use super::baselines::{Baselines, SyncBaseline, fetch_baselines};
 use super::directory::ConfigDirectory;
+use super::failed::Repeat;
 use super::order::{ApplyCandidate, ApplyLogEntry, OutdatedReason};
 use super::plan::{Action, ConfigVersions, Owner, REASON_NO_FILE};
 use super::revision::GitCheckout;
@@ -24,12 +25,20 @@ pub struct Item {
     pub content: Option<String>,
     pub config_type: Option<String>,
     pub action: Action,
+    pub repeat: Option<Repeat>,
 }
 
 impl Item {
     fn new(key: &Key) -> Self {
         let (key, versions) = (key.clone(), ConfigVersions::default());
-        Self { key, versions, content: None, config_type: None, action: Action::Unchanged }
+        Self {
+            key,
+            versions,
+            content: None,
+            config_type: None,
+            action: Action::Unchanged,
+            repeat: None,
+        }
     }
 
     fn drop_new_mark(&mut self) {
