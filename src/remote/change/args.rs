@@ -110,12 +110,12 @@ pub struct WaitArgs {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct CheckArgs {
-    /// Shell command to run once in each stage, with the selected applications in
+    /// Shell command to run early in each stage and at its end, with the selected applications in
     /// $NACRE_CHECK_ADDRESSES and $NACRE_CHECK_INSTANCES; a failure rolls the change back. Waits
     /// until the rollout ends
     #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
     pub check: Option<String>,
-    /// Time that the applications get to apply the content before the check runs
+    /// Time that the applications get to apply the content before the check first runs
     #[arg(long, value_name = "DURATION", default_value = "5s", requires = "check")]
     #[arg(value_parser = parse_duration_seconds)]
     pub check_delay: u32,

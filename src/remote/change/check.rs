@@ -1,4 +1,7 @@
-//! `--check`: runs the team's test once in each stage of a rollout, and reports its result.
+//! `--check`: runs the team's test in each stage of a rollout, and reports its result.
+//!
+//! The first run is early, so that a bad change fails soon. A slow application may then still use
+//! its old values, so only a run that has started after the bake time can pass the stage.
 
 mod instances;
 mod process;
@@ -26,6 +29,8 @@ enum Phase {
     Running(CheckProcess),
     /// The server does not have the result yet.
     Finished(Outcome),
+    /// An early run has passed, and the bake time is not over.
+    Baking,
     Reported,
 }
 
@@ -39,8 +44,14 @@ pub struct Runner<'a> {
     is_attached: bool,
     stage: u32,
     phase: Phase,
-    /// The addresses that earlier runs were given.
+    /// Whether the current run has started after the bake time.
+    is_final: bool,
+    /// The addresses that earlier stages have tested.
     earlier: HashSet<String>,
+}
+
+fn new_runner_id() -> u64 {
+    RandomState::new().hash_one(std::process::id()) | 1
 }
 
 impl<'a> Runner<'a> {
@@ -50,12 +61,13 @@ impl<'a> Runner<'a> {
             session,
             args,
             command: args.check.as_deref()?,
-            id: RandomState::new().hash_one(std::process::id()) | 1,
+            id: new_runner_id(),
             change_id: change.id,
             digest: change.digest.clone(),
             is_attached: false,
             stage: 0,
             phase: Phase::Waiting,
+            is_final: false,
             earlier: HashSet::new(),
         })
     }
@@ -113,13 +125,22 @@ impl<'a> Runner<'a> {
     }
 
     fn take_step(&mut self, change: &Change) -> Result<Option<Change>, Error> {
+        let is_idle = matches!(self.phase, Phase::Waiting | Phase::Delayed(_) | Phase::Baking);
+        let due = if is_idle { self.remaining_seconds_if_due(change)? } else { None };
+
         match &self.phase {
-            Phase::Waiting | Phase::Delayed(_) if !self.is_due(change)? => {
-                self.phase = Phase::Waiting;
-            }
+            Phase::Waiting | Phase::Delayed(_) if due.is_none() => self.phase = Phase::Waiting,
             Phase::Waiting => self.phase = Phase::Delayed(Epoch::now()),
             Phase::Delayed(since) if since.elapsed_ms() / 1_000 >= self.args.check_delay.into() => {
-                return self.start().map(Some);
+                return self.start(due == Some(0)).map(Some);
+            }
+            Phase::Baking if due == Some(0) => return self.start(true).map(Some),
+            Phase::Finished(Outcome { failure: None, .. }) if !self.is_final => {
+                note("the check has passed, and runs again at the end of the bake time");
+
+                // Attaching as another runner ends the run without a result.
+                (self.id, self.is_attached) = (new_runner_id(), false);
+                self.phase = Phase::Baking;
             }
             Phase::Finished(Outcome { failure, .. }) => {
                 let action = if failure.is_some() { CheckAction::Fail } else { CheckAction::Pass };
@@ -127,22 +148,26 @@ impl<'a> Runner<'a> {
                 self.phase = Phase::Reported;
                 return Ok(Some(response.change));
             }
-            Phase::Delayed(_) | Phase::Running(_) | Phase::Reported => {}
+            Phase::Delayed(_) | Phase::Running(_) | Phase::Baking | Phase::Reported => {}
         }
         Ok(None)
     }
 
-    fn is_due(&self, change: &Change) -> Result<bool, Error> {
+    /// The rest of the bake time; `None` unless the selected applications have the content.
+    fn remaining_seconds_if_due(&self, change: &Change) -> Result<Option<u64>, Error> {
         let clients = super::report::get_clients(self.session, change, false)?;
-        Ok(clients.gate.is_some_and(|gate| gate.check_due))
+        Ok(clients.gate.filter(|gate| gate.check_due).map(|gate| gate.remaining_seconds))
     }
 
-    fn start(&mut self) -> Result<Change, Error> {
+    fn start(&mut self, is_final: bool) -> Result<Change, Error> {
+        self.is_final = is_final;
         let CheckResponse { change, mut targets } = self.send(CheckAction::Start)?;
 
         // A script that tests only the first application should get another one in each stage.
         targets.sort_by_key(|target| self.earlier.contains(&target.ip));
-        self.earlier.extend(targets.iter().map(|target| target.ip.clone()));
+        if is_final {
+            self.earlier.extend(targets.iter().map(|target| target.ip.clone()));
+        }
 
         let started = text::variables(&change, &targets)
             .ok_or_else(|| std::io::Error::other("no selected application has a valid address"))
