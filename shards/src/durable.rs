@@ -15,6 +15,7 @@ pub mod command;
 mod configs;
 pub mod drain;
 mod enforcement;
+pub mod extract;
 pub mod footprint;
 pub mod history;
 pub mod identity;

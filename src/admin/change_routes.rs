@@ -3,7 +3,7 @@
 mod attention;
 mod checks;
 mod json;
-mod policies;
+pub(crate) mod policies;
 mod rollback;
 
 use crate::config::batch::{parse_apply, parse_item};

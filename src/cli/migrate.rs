@@ -3,6 +3,7 @@
 mod access;
 mod bridge;
 mod check;
+mod files;
 
 use crate::cli::report::to_output;
 use access::ServerAccess;
@@ -15,17 +16,13 @@ use nacre_migrate::http::{ClientLimits, HttpError};
 use nacre_migrate::import::{Import, ImportOptions, ImportPlan};
 use nacre_migrate::parallel::JOBS_MAX;
 use nacre_migrate::passwords::PasswordHashes;
-use nacre_migrate::side::PUBLIC;
-use nacre_migrate::source::{ConfigFile, Source};
 use nacre_migrate::state::StateError;
-use nacre_migrate::{directory, dump};
 use nacre_proto::charset;
 use nacre_proto::list;
-use nacre_remote::output::note;
+use nacre_remote::args::WriteModeArgs;
 use nacre_remote::risk::OnRisk;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals::Signals;
-use nacre_shards::key::DEFAULT_GROUP;
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -44,10 +41,10 @@ const DELETIONS_MAX: usize = 10;
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum MigrationCommand {
     /// Copy namespaces, configs, persistent services, users and permissions from a running Nacos
-    /// 1.x, 2.x or 3.x, or configs from a zip file, an SQL dump or a directory, into a running
-    /// nacre; exit code 0: complete, 1: an item differs or was rejected, 2: a server is
-    /// unreachable or the file is unusable
-    Import(ImportCommand),
+    /// 1.x, 2.x or 3.x, or configs from a zip file, an SQL dump, a directory or a backup, into a
+    /// running nacre; exit code 0: complete, 1: an item differs or was rejected, 2: a server
+    /// is unreachable or the file is unusable
+    Import(Box<ImportCommand>),
     /// Synchronize the old and the new server during a migration, until interrupted: instances and
     /// config changes are copied in both directions; an item changed on both sides is a conflict
     /// and is not modified
@@ -78,13 +75,12 @@ fn parse_config_name(text: &str) -> Result<Name, &'static str> {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ImportCommand {
     /// Address of the old server, such as http://old:8848, an exported zip file, a MySQL or
-    /// PostgreSQL dump, or a directory of config files
+    /// PostgreSQL dump, a directory of config files, or a backup
     pub source: String,
     #[command(flatten)]
     pub servers: ServerAccess,
-    /// List what would and would not be imported, and write nothing
-    #[arg(long)]
-    pub dry_run: bool,
+    #[command(flatten)]
+    pub mode: WriteModeArgs,
     /// Action if an item exists with different content; `abort` writes nothing
     #[arg(long, value_enum, default_value_t = Conflict::Abort, ignore_case = true)]
     pub conflict: Conflict,
@@ -98,6 +94,9 @@ pub struct ImportCommand {
     /// The group of the files at the top of a directory [default: DEFAULT_GROUP]
     #[arg(long, short, value_name = "GROUP")]
     pub group: Option<String>,
+    /// Skip the checks of the names and the formats of a directory's files
+    #[arg(long)]
+    pub no_validate: bool,
     /// History versions to copy per new config; they are dated with the time of the import
     #[arg(long, value_name = "VERSIONS", default_value_t = 10,
           value_parser = clap::value_parser!(u16).range(0..=500))]
@@ -118,6 +117,47 @@ pub struct ImportCommand {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+}
+
+impl ImportCommand {
+    fn reject_option(&self, name: &str, is_misplaced: bool, place: &str) -> Result<(), Error> {
+        match is_misplaced {
+            true => {
+                Err(Error::cannot_run(format!("{}: {name} applies only to {place}", self.source)))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Fails for an option that would have no effect, unless that depends on the kind of file.
+    fn check_options(&self, is_local: bool) -> Result<(), Error> {
+        let WriteModeArgs { comment, wait, proposal, .. } = &self.mode;
+        let for_servers = [
+            ("--beta", !self.beta.is_empty()),
+            ("--password-hashes", self.password_hashes.is_some()),
+        ];
+        let for_files = [
+            ("--database", self.database.is_some(), "an SQL dump"),
+            ("--group", self.group.is_some(), "a directory"),
+            ("--no-validate", self.no_validate, "a directory"),
+            ("--comment", comment.is_some(), "files"),
+            ("--wait", *wait, "files"),
+            ("--propose or --rollout", proposal.is_proposal_requested(), "files"),
+        ];
+
+        for (name, is_given) in for_servers {
+            self.reject_option(name, is_given && is_local, "a server")?;
+        }
+        for (name, is_given, place) in for_files {
+            self.reject_option(name, is_given && !is_local, place)?;
+        }
+        match self.servers.source.has_login() && is_local {
+            true => Err(Error::cannot_run(
+                "--user and --token-file are for the old server; use --to-user or --to-token-file",
+            )),
+            false => Ok(()),
+        }
+    }
 }
 
 /// The action for an item that exists on the new server with different content.
@@ -190,7 +230,7 @@ pub fn run(
 ) -> Result<(String, u8), Error> {
     match migration {
         MigrationCommand::Import(command) => {
-            if command.conflict == Conflict::Overwrite && !command.dry_run {
+            if command.conflict == Conflict::Overwrite && !command.mode.dry_run {
                 command.servers.target.confirm_default_server(on_risk, environment)?;
             }
             import(command, data, environment)
@@ -212,25 +252,25 @@ fn import(
         command.namespace.iter().flat_map(|ids| list::words_or_whole_input(ids)).map(str::to_owned);
     let options = ImportOptions {
         policy: command.conflict.into(),
-        dry_run: command.dry_run,
+        dry_run: command.mode.dry_run,
         namespaces: namespaces.collect(),
         jobs: usize::from(command.jobs),
         history: usize::from(command.history),
         beta_only: command.beta.clone(),
         deletions_max: command.max_deletions,
     };
+    let is_local = files::is_local(&command.source);
+    command.check_options(is_local)?;
+    if is_local {
+        return Ok((String::new(), files::import(command, &options.namespaces, environment)?));
+    }
+
     let hashes =
         &command.password_hashes.as_deref().map(read_hashes).transpose()?.unwrap_or_default();
-    let source = match read_configs(command, &options.namespaces, environment)? {
-        Some(file) => Source::File(file),
-        None => {
-            let old = command.servers.source.remote(&command.source, environment)?;
-            Source::Server(Box::new(old.connect(limits, clock)?))
-        }
-    };
+    let source =
+        command.servers.source.remote(&command.source, environment)?.connect(limits, clock)?;
     let target = command.servers.target.remote(environment)?.connect(limits, clock)?;
-    let from = source.as_server().map_or("file", |side| side.http.base_url());
-    let bases = [from, target.http.base_url()];
+    let bases = [source.http.base_url(), target.http.base_url()];
     let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
         // Go on without a state directory (e.g. in a read-only container); the plan mentions it.
         Err(_) if command.servers.state.is_none() => None,
@@ -238,7 +278,8 @@ fn import(
     };
     let (source, target, options, state) = (&source, &target, &options, state.as_ref());
     let import = Import { source, target, options, hashes, state, is_stopped: &|| false, clock };
-    let plan = import.plan()?;
+    let mut plan = import.plan()?;
+    import.plan_rejections(&mut plan)?;
 
     let plan_text = import.render_plan(&plan);
     if !command.json {
@@ -283,62 +324,6 @@ fn execute_plan(import: Import<'_>, plan: &ImportPlan) -> Result<(String, u8), E
     };
     let (report, is_complete) = Import { is_stopped, ..import }.run(plan)?;
     Ok((report, u8::from(!is_complete)))
-}
-
-/// Reads an SQL dump, or else a zip file or a directory into one namespace.
-/// Returns `None` if the source is the address of a server.
-fn read_configs(
-    command: &ImportCommand,
-    namespaces: &[String],
-    environment: &EnvVars,
-) -> Result<Option<ConfigFile>, Error> {
-    let path = Path::new(&command.source);
-    let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
-    let has_extension = path.extension().is_some_and(|it| it == "sql" || it == "zip");
-    let looks_like_path = has_extension || command.source.starts_with(['.', '/']);
-    let is_local = path.is_file() || looks_like_path && !command.source.contains("://");
-
-    let bytes = (is_local && !path.is_dir()).then(|| read_file(path)).transpose()?;
-    let is_zip =
-        |bytes: &[u8]| bytes.starts_with(b"PK") || path.extension() == Some("zip".as_ref());
-    let is_dump = bytes.as_deref().is_some_and(|it| !is_zip(it));
-    if command.database.is_some() && !is_dump {
-        return Err(failed("--database applies only to an SQL dump".to_owned()));
-    }
-    if command.group.is_some() && !path.is_dir() {
-        return Err(failed("--group applies only to a directory".to_owned()));
-    }
-
-    let only_namespace = || match namespaces {
-        [] => Ok(PUBLIC),
-        [one] => Ok(one.as_str()),
-        _ => Err(failed("a file can be imported into only one namespace".to_owned())),
-    };
-    let file = match bytes {
-        Some(bytes) if is_dump => {
-            let read = dump::read(&bytes, command.database.as_deref());
-            let mut file = read.map_err(|error| failed(error.to_string()))?;
-            file.select(namespaces).map_err(failed)?;
-            file
-        }
-        Some(bytes) => ConfigFile::from_archive(&bytes, only_namespace()?)
-            .map_err(|error| failed(error.to_string()))?,
-        None if path.is_dir() => {
-            let group = command.group.as_deref().unwrap_or(DEFAULT_GROUP);
-            let namespace = match command.servers.target.default_namespace(environment)? {
-                Some(default) if namespaces.is_empty() => default,
-                _ => only_namespace()?.to_owned(),
-            };
-            let file = directory::read(path, &namespace, group)
-                .map_err(|error| Error::cannot_run(error.to_string()))?;
-
-            let groups = Vec::from_iter(file.groups()).join(", ");
-            note(&format!("importing into namespace {namespace}, groups: {groups}"));
-            file
-        }
-        None => return Ok(None),
-    };
-    Ok(Some(file))
 }
 
 fn read_hashes(path: &Path) -> Result<PasswordHashes, Error> {

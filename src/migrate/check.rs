@@ -18,7 +18,6 @@ use super::parallel;
 use super::passwords::PasswordHashes;
 use super::services::Service;
 use super::side::Server;
-use super::source::Source;
 use super::state::StateDirectory;
 use members::Members;
 use nacre_runtime::clock::Epoch;
@@ -59,9 +58,8 @@ pub fn run(
         return Err(HttpError::permanent(text));
     }
 
-    let source = Source::Server(Box::new(old));
-    let old = source.as_server().expect("the source is a server");
-    let plan = compare(&source, new, directory, jobs)?;
+    let old = &old;
+    let plan = compare(old, new, directory, jobs)?;
 
     let mut namespaces: BTreeSet<_> = plan.namespaces.iter().map(|it| it.id.clone()).collect();
     let old_services = read_services(old, &namespaces, jobs)?;
@@ -86,7 +84,7 @@ pub fn run(
 
 /// Returns the plan of an import that would make the new server equal to the old one.
 fn compare(
-    source: &Source,
+    source: &Server,
     target: &Server,
     directory: &StateDirectory,
     jobs: usize,

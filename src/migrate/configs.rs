@@ -5,6 +5,8 @@ use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
 use super::side::{ApiVersion, PUBLIC, Paths, Server, array, string};
 use nacre_api::http_api::REPLAY_ADDRESS_PREFIX;
 use nacre_node::hooks::encryption;
+use nacre_remote::transfer::Incoming;
+use nacre_remote::{Key, Metadata};
 use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
@@ -44,6 +46,12 @@ pub struct Name {
     pub data_id: String,
 }
 
+impl Name {
+    pub(crate) fn key(&self) -> Key {
+        Key { group: self.group.clone(), data_id: self.data_id.clone() }
+    }
+}
+
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {}", self.namespace, self.group, self.data_id)
@@ -60,7 +68,7 @@ pub enum ListScope {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRow {
     pub name: Name,
-    /// The row's ID in the server's store; empty if the config comes from a file.
+    /// The row's ID in the server's store.
     pub id: String,
     /// MD5 of the content as the server stores it, which may be encrypted.
     pub md5: Md5,
@@ -176,37 +184,24 @@ impl Config {
         set.map(|(name, value)| (name, value.trim().to_owned())).collect()
     }
 
-    /// Fills unset attributes from `other`.
-    pub fn inherit_attributes(&mut self, other: &Self) {
-        let ConfigAttributes {
-            config_type: _,
-            encrypted_data_key: _,
-            app_name,
-            tags,
-            description,
-            usage,
-            effect,
-            schema,
-        } = other.raw_attributes();
-
-        for (field, inherited) in [
-            (&mut self.app_name, app_name),
-            (&mut self.tags, tags),
-            (&mut self.description, description),
-            (&mut self.usage, usage),
-            (&mut self.effect, effect),
-            (&mut self.schema, schema),
-        ] {
-            if field.is_empty() {
-                inherited.clone_into(field);
-            }
+    /// With `is_stored_form`, the target stores the content as it is, even of a `cipher-` config.
+    pub fn into_incoming(self, is_stored_form: bool) -> Incoming {
+        let Self { content, kind, app_name, tags, description, usage, effect, schema, .. } = self;
+        let config_type = if kind.is_empty() { kind } else { normalize_type(&kind).to_owned() };
+        Incoming {
+            content,
+            metadata: Metadata {
+                config_type,
+                app: app_name,
+                tags,
+                description,
+                usage,
+                effect,
+                schema,
+            },
+            data_key: is_stored_form.then_some(self.encrypted_data_key),
+            inherits_attributes: true,
         }
-    }
-
-    /// Returns the plain (decrypted) content, as an HTTP client receives it.
-    pub fn plain_text(&self, name: &Name) -> String {
-        let content = self.content.as_str().into();
-        encryption::decrypt(&name.data_id, &self.encrypted_data_key, content).into_owned()
     }
 }
 

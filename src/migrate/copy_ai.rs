@@ -13,7 +13,6 @@ use super::item::Item;
 use super::parallel;
 use super::services::ServiceName;
 use super::side::Server;
-use super::source::Source;
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,7 +48,7 @@ pub struct AiResources {
 
 impl AiResources {
     pub fn from_comparison(
-        source: &Source,
+        source: &Server,
         target: &Server,
         namespace: &str,
         jobs: usize,
@@ -59,7 +58,9 @@ impl AiResources {
             Ok::<(), HttpError>(())
         };
         let (mut from, mut to) = (Vec::new(), Vec::new());
-        source.for_each_config_page(namespace, &mut |rows, _| keep(&mut from, rows))?;
+        source.for_each_config_page(namespace, ListScope::WithInternal, &mut |rows, _| {
+            keep(&mut from, rows)
+        })?;
         target.for_each_config_page(namespace, ListScope::WithInternal, &mut |rows, _| {
             keep(&mut to, rows)
         })?;
@@ -76,13 +77,13 @@ impl AiResources {
         this.resources = this.resources_from_configs();
         this.flag_scope_conflicts(target);
         let has_resources = !this.resources.is_empty() || !this.target.roots.is_empty();
-        if let Some(source) = source.as_server().filter(|_| has_resources) {
+        if has_resources {
             this.compare_services(source, target, jobs)?;
         }
         Ok(this)
     }
 
-    fn check_readable(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
+    fn check_readable(&mut self, source: &Server, target: &Server) -> Result<(), HttpError> {
         let check =
             |side: &Server| match side.list_internal_configs(&self.namespace, AI_RECORD_GROUP) {
                 Err(error) if is_inaccessible(&error) => {
@@ -90,7 +91,7 @@ impl AiResources {
                 }
                 result => result.map(|_| None),
             };
-        let (old, new) = (source.as_server().map_or(Ok(None), check)?, check(target)?);
+        let (old, new) = (check(source)?, check(target)?);
         if old.is_some() {
             self.source.make_projections_own_resources();
         }
@@ -347,13 +348,10 @@ impl AiResources {
         };
         let is_index = |row: &&ConfigRow| WriteOrder::new(&row.name) == WriteOrder::Index;
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
-        if let Some(source) = copier.source.as_server() {
-            let ConfigCopier { target, state, excluded, .. } = *copier;
-            let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
-            for name in &resource.services {
-                copier
-                    .with_retries(|| copy_services::sync_service(source, target, name, writer))?;
-            }
+        let ConfigCopier { source, target, state, excluded, .. } = *copier;
+        let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
+        for name in &resource.services {
+            copier.with_retries(|| copy_services::sync_service(source, target, name, writer))?;
         }
         resource.configs.iter().filter(is_index).try_for_each(write)
     }

@@ -1,6 +1,6 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
-use super::configs::{Config, ConfigRow, Name};
+use super::configs::{Config, ConfigRow, ListScope, Name};
 use super::copy_ai::AiResources;
 use super::http::HttpError;
 use super::index::{ConfigIndex, DiffState};
@@ -8,7 +8,6 @@ use super::item::Item;
 use super::parallel;
 use super::progress::Progress;
 use super::side::Server;
-use super::source::Source;
 use super::state::{StateDirectory, format_log_line};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -40,7 +39,7 @@ pub struct ConfigDiff {
     pub target_only: u64,
     /// The names of the first few configs that differ between source and target.
     pub examples: Vec<String>,
-    /// The first few configs that differ, without beta releases.
+    /// The configs that differ, without beta releases.
     pub differing_names: Vec<Name>,
     /// Number of beta releases whose content or client addresses differ on the target.
     pub differing_betas: u64,
@@ -63,7 +62,6 @@ impl ConfigDiff {
         self.absent.extend(other.absent);
         self.failures.extend(other.failures);
         self.differing_names.extend(other.differing_names);
-        self.differing_names.truncate(LISTED_MAX);
         self.examples.extend(other.examples);
         self.examples.truncate(LISTED_MAX);
     }
@@ -76,7 +74,6 @@ impl ConfigDiff {
                 self.differing += 1;
                 self.examples.push(name.to_string());
                 self.differing_names.push(name.clone());
-                self.differing_names.truncate(LISTED_MAX);
             }
             None => {}
         }
@@ -111,7 +108,7 @@ pub struct CopyStats {
 }
 
 pub struct ConfigCopier<'a> {
-    pub source: &'a Source,
+    pub source: &'a Server,
     pub target: &'a Server,
     pub policy: ConflictPolicy,
     /// Maximum concurrent requests.
@@ -171,7 +168,7 @@ impl ConfigCopier<'_> {
         let mut index = ConfigIndex::load(self.target, namespace)?;
         let mut beta_only: Vec<_> =
             self.beta_only.iter().filter(|it| it.namespace == namespace).collect();
-        self.source.for_each_config_page(namespace, &mut |rows, _| {
+        self.source.for_each_config_page(namespace, ListScope::WithInternal, &mut |rows, _| {
             let compare = |ConfigRow { name, md5, kind, .. }| {
                 beta_only.retain(|it| **it != name);
                 let state = index.compare_and_remove(&name, md5, kind.as_deref());
@@ -218,42 +215,23 @@ impl ConfigCopier<'_> {
             return Ok(listed);
         }
         let Some(existing) = self.target.config(name)? else { return Ok(DiffState::Missing) };
-        if listed == DiffState::Differs && existing.is_replay && self.source.as_server().is_some() {
+        if listed == DiffState::Differs && existing.is_replay {
             return Ok(DiffState::Missing);
         }
-        let config = self.source_config(name, Some(&existing))?;
-        let is_equal = config
-            .map_or(listed == DiffState::Equal, |it| self.configs_match(name, &it, &existing));
+        let config = self.source.config(name)?;
+        let is_equal =
+            config.map_or(listed == DiffState::Equal, |it| self.configs_match(&it, &existing));
         Ok(if is_equal { DiffState::Equal } else { DiffState::Differs })
     }
 
-    /// Reads a source config. If the source is a file, missing attributes come from `existing`.
-    fn source_config(
-        &self,
-        name: &Name,
-        existing: Option<&Config>,
-    ) -> Result<Option<Config>, HttpError> {
-        let mut config = self.source.config(name)?;
-        if let (None, Some(config), Some(existing)) =
-            (self.source.as_server(), &mut config, existing)
-        {
-            config.inherit_attributes(existing);
-        }
-        Ok(config)
-    }
-
-    fn configs_match(&self, name: &Name, config: &Config, existing: &Config) -> bool {
-        let source = self.source.as_server();
-        let with_usage = source.is_none_or(Server::reports_usage) && self.target.reports_usage();
-        // An archive holds plain text even for configs that the target stores encrypted.
-        let is_decrypted = || source.is_none() && config.content == existing.plain_text(name);
-        (config.content == existing.content || is_decrypted())
+    fn configs_match(&self, config: &Config, existing: &Config) -> bool {
+        let with_usage = self.source.reports_usage() && self.target.reports_usage();
+        config.content == existing.content
             && config.attributes(with_usage) == existing.attributes(with_usage)
     }
 
     fn compare_beta(&self, name: &Name) -> Result<Option<BetaComparison>, HttpError> {
-        let Some(side) = self.source.as_server() else { return Ok(None) };
-        let Some((config, addresses)) = side.get_beta(name)? else { return Ok(None) };
+        let Some((config, addresses)) = self.source.get_beta(name)? else { return Ok(None) };
         let existing = self.target.get_beta(name)?;
         let state = match &existing {
             None => DiffState::Missing,
@@ -339,13 +317,13 @@ impl ConfigCopier<'_> {
     fn copy_formal(&self, name: &Name) -> Result<bool, HttpError> {
         let existing = self.target.config(name)?;
         // The config may have been removed since it was listed.
-        let Some(config) = self.source_config(name, existing.as_ref())? else { return Ok(false) };
+        let Some(config) = self.source.config(name)? else { return Ok(false) };
         let mut replaces = existing.as_ref().and_then(|it| it.server_md5);
-        match (existing, self.source.as_server()) {
-            (Some(existing), _) if self.configs_match(name, &config, &existing) => {
+        match existing {
+            Some(existing) if self.configs_match(&config, &existing) => {
                 return Ok(false);
             }
-            (Some(existing), _) if !existing.is_replay => {
+            Some(existing) if !existing.is_replay => {
                 if self.policy != ConflictPolicy::Overwrite {
                     return Err(HttpError::permanent(
                         "it was published concurrently on the new server",
@@ -353,8 +331,8 @@ impl ConfigCopier<'_> {
                 }
                 log_previous(self.state, "update", &Item::Config(name.clone()), &json!(existing))?;
             }
-            (_, Some(side)) if self.history > 0 => {
-                let mut versions = side.previous_versions(name, self.history)?;
+            _ if self.history > 0 => {
+                let mut versions = self.source.previous_versions(name, self.history)?;
                 // Skip versions equal to the current one: a bridge would think the replay was done.
                 versions.retain(|it| it.md5() != config.md5());
                 let replayed = versions.iter().rposition(|it| Some(it.md5()) == replaces);

@@ -1,17 +1,15 @@
 //! Shows an operator how an item differs between the old and the new server.
 //!
-//! A diff can contain secrets. It belongs on a terminal or in the state directory, not in a log.
+//! Masks can miss a secret, so a diff belongs on a terminal or in the state directory, not in a log.
 
 use super::configs::{Config, Name};
 use super::services::Instance;
 use nacre_reconcile::diff::unified_diff;
+use nacre_remote::masked_hunks;
+use nacre_remote::transfer::shorten_diff;
 use nacre_runtime::escape;
 use nacre_transport::http1::date::plain_date;
 use std::collections::BTreeSet;
-
-/// Lines of a diff beyond this are only counted, and longer lines are cut.
-const LINES_MAX: usize = 40;
-const LINE_CHARS_MAX: usize = 200;
 
 /// The authors, times, attributes and contents of a config. `None`: the server does not have it.
 pub fn describe_configs(name: &Name, configs: [Option<&Config>; 2]) -> String {
@@ -29,9 +27,12 @@ pub fn describe_configs(name: &Name, configs: [Option<&Config>; 2]) -> String {
     let [old, new] = configs.map(|config| config.map_or("", |it| &it.content));
     match name.data_id.starts_with("cipher-") {
         true => text += "the content of an encrypted config is not shown",
-        false => text += &unified_diff(old, new),
+        false => {
+            let config_type = configs.into_iter().flatten().next().map_or("", |it| &it.kind);
+            text += &masked_hunks(&name.data_id, config_type, [old, new]);
+        }
     }
-    shorten(&text)
+    shorten_diff(&text)
 }
 
 /// The values of a persistent instance. No server records its author or time.
@@ -43,7 +44,7 @@ pub fn describe_instances(instances: [Option<&Instance>; 2]) -> String {
         head + &metadata.collect::<String>()
     };
     let [old, new] = instances.map(|instance| instance.map(values).unwrap_or_default());
-    shorten(&format!("--- old\n+++ new\n{}", unified_diff(&old, &new)))
+    shorten_diff(&format!("--- old\n+++ new\n{}", unified_diff(&old, &new)))
 }
 
 /// Indents each line by `depth` spaces, and ends it with a line break.
@@ -55,18 +56,6 @@ fn origin(config: &Config) -> String {
     let author = if config.user.is_empty() { "unknown author" } else { &config.user };
     let time = config.modified_ms.map(|ms| format!("{:.19} UTC", plain_date(ms)));
     format!("{}, {}", escape::one_line(author), time.as_deref().unwrap_or("unknown time"))
-}
-
-fn shorten(text: &str) -> String {
-    let cut = |line: &str| match line.char_indices().nth(LINE_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    };
-    let mut lines = text.split_terminator('\n').filter(|line| !line.starts_with("\\ No newline"));
-    let mut kept: Vec<_> = lines.by_ref().take(LINES_MAX).map(cut).collect();
-    let omitted = lines.count();
-    kept.extend((omitted > 0).then(|| format!("and {omitted} more lines")));
-    kept.join("\n")
 }
 
 #[cfg(test)]
@@ -93,7 +82,7 @@ mod tests {
     fn diff_is_limited_and_hides_encrypted_configs() {
         let text = describe("a", "", &format!("{}\n", "é".repeat(999)).repeat(100));
         assert!(text.ends_with("and 64 more lines"), "{text}");
-        assert!(text.lines().all(|line| line.chars().count() <= LINE_CHARS_MAX + 1));
+        assert!(text.lines().all(|line| line.chars().count() <= 201));
         assert!(!describe("cipher-a", "secret", "other").contains("secret"));
     }
 }

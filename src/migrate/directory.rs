@@ -1,7 +1,9 @@
 //! Reads a directory of config files. A subdirectory is a group, as in an unpacked archive.
 
-use crate::source::ConfigFile;
+use crate::file::ConfigFile;
 use nacre_admin::archive::{self, ArchiveError};
+use nacre_remote::{is_backup_copy, type_by_extension};
+use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -14,8 +16,8 @@ const BYTES_MAX: u64 = 256 * 1024 * 1024;
 const OTHER_EXTENSIONS: [&str; 9] = ["bat", "cmd", "gz", "jpg", "md", "png", "sh", "sql", "zip"];
 const OTHER_STEMS: [&str; 4] = ["Dockerfile", "LICENSE", "Makefile", "README"];
 
-/// What file managers and editors leave behind, by the ends of the names.
-const LEFTOVERS: [&str; 6] = ["__MACOSX", "Thumbs.db", "desktop.ini", "~", ".bak", ".orig"];
+/// What file managers leave behind.
+const LEFTOVERS: [&str; 3] = ["__MACOSX", "Thumbs.db", "desktop.ini"];
 
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
@@ -29,6 +31,12 @@ pub enum DirectoryError {
     Layout(PathBuf),
     #[error("{}: another file has the same group and data ID", .0.display())]
     Duplicate(PathBuf),
+    #[error(
+        "{}: --group applies to the files at the top level, and there are none; a subdirectory \
+         names its own group, so import each subdirectory with --group",
+        .0.display()
+    )]
+    UnusedGroup(PathBuf),
     #[error("the directory exceeds {FILES_MAX} files or {BYTES_MAX} bytes")]
     TooLarge,
     #[error(transparent)]
@@ -40,23 +48,36 @@ struct Reader {
     /// By their paths in an archive.
     files: BTreeMap<String, Vec<u8>>,
     skipped: Vec<String>,
+    has_top_file: bool,
     entries: usize,
     bytes: u64,
 }
 
 /// Reads the files into one namespace. Those at the top level are in `group`. Hidden files are
-/// ignored, and one that is not text makes the import incomplete.
-pub fn read(path: &Path, namespace: &str, group: &str) -> Result<ConfigFile, DirectoryError> {
+/// ignored, and one that is not text is a failure.
+pub fn read(
+    path: &Path,
+    namespace: &str,
+    group: Option<&str>,
+) -> Result<ConfigFile, DirectoryError> {
     let mut reader = Reader::default();
-    reader.add_directory(path, group, true)?;
+    reader.add_directory(path, group.unwrap_or(DEFAULT_GROUP), true)?;
+    if group.is_some() && !reader.has_top_file {
+        return Err(DirectoryError::UnusedGroup(path.to_owned()));
+    }
+    let has_types = reader.files.keys().any(|name| archive::is_metadata_file(name));
 
     let unpacked = archive::read_files(Vec::from_iter(reader.files))?;
-    let file = ConfigFile::from_unpacked(unpacked, namespace);
-    let mut file = ConfigFile { failures: file.skipped, skipped: reader.skipped, ..file };
+    let mut file = ConfigFile::from_unpacked(unpacked, namespace);
+    file.failures.extend(std::mem::replace(&mut file.skipped, reader.skipped));
 
     for (name, _) in file.configs.extract_if(.., |_, it| it.content.trim().is_empty()) {
-        file.skipped.push(format!("config {name}: the content is empty"));
+        let is_config = type_by_extension(&name.data_id) != "text";
+        let lines = if is_config { &mut file.failures } else { &mut file.skipped };
+        lines.push(format!("config {name}: the content is empty"));
     }
+    // An existing config keeps its type, and a new one gets that of its extension.
+    file.configs.values_mut().filter(|_| !has_types).for_each(|it| it.kind.clear());
     file.skipped.sort();
     Ok(file)
 }
@@ -76,7 +97,8 @@ impl Reader {
             if name.starts_with('.') && !is_metadata {
                 continue;
             }
-            if LEFTOVERS.iter().any(|it| name.ends_with(it)) {
+            let is_copy = is_backup_copy(&name, |sibling| directory.join(sibling).is_file());
+            if is_copy || LEFTOVERS.contains(&&*name) {
                 self.skipped.push(format!("file {name}: it is not a config"));
                 continue;
             }
@@ -92,6 +114,7 @@ impl Reader {
             } else if is_other_file(&path) && is_top {
                 self.skipped.push(format!("file {name}: it is not a config"));
             } else {
+                self.has_top_file |= is_top && !is_metadata;
                 let name = if is_metadata { name } else { format!("{group}/{name}") };
                 self.add_file(name, path, metadata.len())?;
             }
@@ -118,4 +141,5 @@ fn is_other_file(path: &Path) -> bool {
     let stem = path.file_stem().unwrap_or_default();
     OTHER_EXTENSIONS.iter().any(|it| extension.eq_ignore_ascii_case(it))
         || OTHER_STEMS.iter().any(|it| stem.eq_ignore_ascii_case(it))
+            && type_by_extension(&path.to_string_lossy()) == "text"
 }

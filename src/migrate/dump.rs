@@ -5,6 +5,7 @@
 
 mod database;
 mod footer;
+mod garbling;
 mod literal;
 mod script;
 mod statement;
@@ -12,7 +13,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 
-use crate::source::ConfigFile;
+use crate::file::ConfigFile;
 use nacre_proto::charset::{self, TextError};
 use script::Script;
 use statement::Target;
@@ -43,6 +44,11 @@ pub enum DumpError {
          again, or append that line if you have removed it"
     )]
     NoFooter(&'static str),
+    #[error(
+        "the dump was written with a wrong encoding, as the checksum of config {0} shows; dump the \
+         database again with --default-character-set=utf8mb4, and with --result-file instead of >"
+    )]
+    Garbled(String),
     #[error("the dump has the configs of several databases: {0}; choose one with --database")]
     SeveralDatabases(String),
     #[error("the dump has no configs in that database; available: {0}")]

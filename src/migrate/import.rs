@@ -1,7 +1,7 @@
-//! `nacre import`: prints the plan, copies the data, and compares both servers.
+//! `nacre import` from a server: prints the plan, copies the data, and compares both servers.
 
 mod accounts;
-mod names;
+mod rejections;
 mod summary;
 
 use super::ai;
@@ -15,16 +15,12 @@ use super::passwords::PasswordHashes;
 use super::progress::Progress;
 use super::removed;
 use super::side::{ApiVersion, Namespace, PUBLIC, Server};
-use super::source::Source;
 use super::state::{ImportedItems, StateDirectory};
 use super::uncopied;
 use super::users::{AccountDiff, Accounts};
 use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-
-const NO_CONFIGS: &str = "found no config; a zip file must have them as GROUP/DATA_ID, so unpack \
-                          any other, and import its dump or its directory";
 
 #[derive(Debug, Clone)]
 pub struct ImportOptions {
@@ -42,12 +38,12 @@ pub struct ImportOptions {
 }
 
 pub struct Import<'a> {
-    pub source: &'a Source,
+    pub source: &'a Server,
     pub target: &'a Server,
     pub options: &'a ImportOptions,
     /// The password hashes that the source does not reveal.
     pub hashes: &'a PasswordHashes,
-    /// Where import state is saved; `None` when importing a file, or if no directory is usable.
+    /// Where import state is saved; `None` if no directory is usable.
     pub state: Option<&'a StateDirectory>,
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
     pub clock: Epoch,
@@ -78,7 +74,7 @@ pub struct ImportPlan {
     pub(crate) ai_missing: Vec<String>,
     /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
     pub(crate) failures: Vec<String>,
-    /// The items whose names the target will reject, with the reason.
+    /// The items that the target will reject, with the reason.
     rejections: Vec<String>,
     warnings: Vec<String>,
     /// Items that this or an earlier import saw on the source, and that the target may still have.
@@ -151,32 +147,23 @@ impl Import<'_> {
         let is_new =
             |one: &&Namespace| one.id != PUBLIC && !existing.iter().any(|o| o.id == one.id);
         plan.new_namespaces = plan.namespaces.iter().filter(is_new).cloned().collect();
-        self.plan_rejections(&mut plan)?;
-        match self.source {
-            Source::Server(source) => {
-                Self::plan_items_not_copied(source, &mut plan)?;
-                self.plan_accounts(source, &mut plan)?;
-                let accounts = plan.accounts.as_ref().map(|diff| diff.items.clone());
-                self.plan_warnings(source, &mut plan);
-                self.plan_uncopied_ai_resources(source, &mut plan)?;
-                self.plan_source_deletions(source, accounts.as_ref(), &mut plan)?;
-                let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
-                let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
-                plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
-            }
-            Source::File(file) => {
-                plan.unsupported.extend_from_slice(&file.skipped);
-                plan.failures.extend_from_slice(&file.failures);
-                plan.failures.extend(file.configs.is_empty().then(|| NO_CONFIGS.to_owned()));
-            }
-        }
+        let source = self.source;
+        Self::plan_items_not_copied(source, &mut plan)?;
+        self.plan_accounts(source, &mut plan)?;
+        let accounts = plan.accounts.as_ref().map(|diff| diff.items.clone());
+        self.plan_warnings(source, &mut plan);
+        self.plan_uncopied_ai_resources(source, &mut plan)?;
+        self.plan_source_deletions(source, accounts.as_ref(), &mut plan)?;
+        let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
+        let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
+        plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
         self.plan_diffs(&mut plan)?;
         Ok(plan)
     }
 
     /// Fails if source and target are the same cluster, which would look like a complete import.
     fn ensure_distinct_servers(&self) -> Result<(), HttpError> {
-        let Some(source) = self.source.as_server() else { return Ok(()) };
+        let source = self.source;
         let id = self.target.cluster_id()?;
         if id.is_some() && id == source.cluster_id()? {
             return Err(HttpError::permanent(format!(
@@ -197,11 +184,14 @@ impl Import<'_> {
     ) -> Result<(copy_configs::ConfigDiff, copy_services::ServiceDiff, Vec<String>), HttpError>
     {
         let mut configs = self.copier(&BTreeSet::new(), ai).compare_namespace(id, betas)?;
-        let compare = |source| {
-            copy_services::sync_namespace(source, self.target, id, ai, self.options.jobs, None)
-        };
-        let (services, mut failures) =
-            self.source.as_server().map(compare).transpose()?.unwrap_or_default();
+        let (services, mut failures) = copy_services::sync_namespace(
+            self.source,
+            self.target,
+            id,
+            ai,
+            self.options.jobs,
+            None,
+        )?;
         failures.append(&mut configs.failures);
         Ok((configs, services, failures))
     }
@@ -299,8 +289,7 @@ impl Import<'_> {
     }
 
     fn save_imported_items(&self, imported: &ImportedItems) -> Result<(), HttpError> {
-        let state = self.state.filter(|_| self.source.as_server().is_some());
-        let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
+        let saved = self.state.map_or(Ok(()), |state| state.save_imported(imported));
         saved.map_err(|error| HttpError::permanent(error.to_string()))
     }
 
@@ -413,10 +402,7 @@ impl Import<'_> {
             description: String::new(),
             configs: 0,
         };
-        let side = match self.source {
-            Source::Server(side) => side,
-            Source::File(file) => return Ok(file.list_namespaces()),
-        };
+        let side = self.source;
         let (mut found, selected) = (side.list_namespaces()?, &self.options.namespaces);
         // Clients may use a namespace that was never created.
         let mut used = side.service_namespaces()?;
@@ -492,14 +478,12 @@ impl Import<'_> {
         }
         let mut text = format!("{}\n", progress.summary_line());
         let ImportOptions { policy, jobs, .. } = *self.options;
-        if let Some(source) = self.source.as_server() {
-            let writer = Some(WriteOptions { policy, state: self.state, excluded: &plan.excluded });
-            for (id, ai) in &plan.ai {
-                self.fail_if_stopped()?;
-                let copied =
-                    copy_services::sync_namespace(source, self.target, id, ai, jobs, writer);
-                isolate(id, copied.map(|(_, rejected)| rejected))?;
-            }
+        let writer = Some(WriteOptions { policy, state: self.state, excluded: &plan.excluded });
+        for (id, ai) in &plan.ai {
+            self.fail_if_stopped()?;
+            let copied =
+                copy_services::sync_namespace(self.source, self.target, id, ai, jobs, writer);
+            isolate(id, copied.map(|(_, rejected)| rejected))?;
         }
         if policy == ConflictPolicy::Overwrite {
             self.fail_if_stopped()?;
@@ -511,7 +495,6 @@ impl Import<'_> {
         rejected.extend(copied.rejected);
         append_section(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
         let (is_complete, absent) = self.verify_import(plan, &mut text)?;
-        self.warn_of_mismatches(&mut text);
         self.save_copied_items(plan, &absent, rejections > 0)?;
         let count =
             plan.ai_missing.len() + plan.ai_conflicts().len() + plan.ai_scope_errors().len();
@@ -562,12 +545,8 @@ impl Import<'_> {
     }
 
     pub fn render_plan(&self, plan: &ImportPlan) -> String {
-        let from = match self.source {
-            Source::Server(side) => {
-                format!("{} ({} {})", side.http.base_url(), side.product, side.version)
-            }
-            Source::File(_) => "the file".to_owned(),
-        };
+        let Server { http, product, version, .. } = self.source;
+        let from = format!("{} ({product} {version})", http.base_url());
         let mut text = format!("from {from} to {}\n", self.target.http.base_url());
         let new: Vec<_> = plan.new_namespaces.iter().map(|one| &*one.id).collect();
         let ImportPlan { configs, services, accounts, .. } = plan;
@@ -625,7 +604,6 @@ impl Import<'_> {
             &plan.ai_scope_errors(),
         );
         append_section(&mut text, "warning:", &plan.warnings);
-        self.list_mismatches(&mut text);
         text
     }
 }

@@ -36,7 +36,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// Nacos' error codes for a failed compare-and-set and for a namespace that already exists.
-const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
+pub const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 
 /// Message fragments for errors about a server that is not nacre.
 pub const NO_API: &str = "no nacre API at this address";

@@ -1,9 +1,13 @@
 //! Runs blocking requests concurrently, one thread each.
 
+use rustix::process::{Resource, getrlimit};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 pub const JOBS_MAX: usize = 256;
+
+/// The address space that the allocators reserve for a thread, and for its name resolution.
+const THREAD_ADDRESS_BYTES: u64 = 512 << 20;
 
 /// Calls `job` for each item, `jobs` at a time, and returns the results in the order of the items.
 pub fn map<T: Sync, R: Send>(items: &[T], jobs: usize, job: impl Fn(&T) -> R + Sync) -> Vec<R> {
@@ -18,7 +22,9 @@ pub fn map<T: Sync, R: Send>(items: &[T], jobs: usize, job: impl Fn(&T) -> R + S
         }
         done
     };
-    let threads = jobs.clamp(1, JOBS_MAX).min(items.len());
+    let fitting = getrlimit(Resource::As).current.map(|bytes| bytes / THREAD_ADDRESS_BYTES);
+    let threads =
+        jobs.min(JOBS_MAX).min(items.len()).min(fitting.map_or(JOBS_MAX, |it| it as usize));
     if threads <= 1 {
         return items.iter().map(job).collect();
     }

@@ -37,6 +37,10 @@ impl Encoded {
         Self::for_route(request, R::ROUTES.len() - 1, Some(json))
     }
 
+    pub fn for_admin_api_with_body<R: ApiRequest>(request: &R, json: String) -> Self {
+        Self::for_route(request, 0, Some(json))
+    }
+
     fn for_route<R: ApiRequest>(request: &R, index: usize, body: Option<String>) -> Self {
         let (method, path) = R::ROUTES[index];
         let method = match method {

@@ -3,14 +3,14 @@
 use crate::args::OnConflict;
 use crate::client::{JOBS, Session};
 use crate::config::api::{self, Config, Key, Metadata};
-use crate::config::content::{md5_hex, type_by_extension};
+use crate::config::content::{drop_new_mark, md5_hex, type_by_extension};
 use crate::error::Error;
 use crate::plan::{Origin, Write};
 use crate::{key_text, links, parallel};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of differing configs that get a diff.
-const DIFFS_MAX: usize = 20;
+pub(crate) const DIFFS_MAX: usize = 20;
 
 /// A config that is to be copied.
 #[derive(Debug, Clone, Default)]
@@ -49,6 +49,8 @@ pub struct Comparison {
     pub writes: Vec<Write>,
     /// How the first configs differ, with their secrets masked.
     pub diffs: Vec<(Key, String)>,
+    /// The number of other configs in the namespace, if the user may list them.
+    pub target_only: usize,
 }
 
 impl Incoming {
@@ -132,13 +134,19 @@ pub fn compare(
     origin: Origin,
 ) -> Result<Comparison, Error> {
     let keys = Vec::from_iter(configs.keys());
-    let existing = read_existing(session, &keys)?;
+    let listed = list_keys(session)?;
+    let existing = read_existing(session, &keys, listed.as_ref())?;
+    let target_only = listed.iter().flatten().filter(|key| !configs.contains_key(key)).count();
     let absent = keys.iter().zip(&existing).filter(|(_, it)| it.is_none()).map(|(key, _)| *key);
     let linked = links::overridden_contents(session, &Vec::from_iter(absent))?;
 
-    let mut comparison = Comparison::default();
+    let mut comparison = Comparison { target_only, ..Comparison::default() };
     for ((key, mut config), current) in configs.into_iter().zip(existing) {
         config.complete_attributes(&key, current.as_ref());
+        if matches!(origin, Origin::Person(_)) {
+            let is_known = |text: &str| current.as_ref().is_some_and(|it| it.content == text);
+            drop_new_mark(&mut config.content, is_known);
+        }
 
         // A copy would also replace what clients receive through a link.
         let (old, attributes) = match &current {
@@ -161,7 +169,7 @@ pub fn compare(
         {
             let texts = [&**old, &config.content];
             let hunks = key_text::masked_hunks(&key.data_id, &config.metadata.config_type, texts);
-            comparison.diffs.push((key.clone(), attributes + &hunks));
+            comparison.diffs.push((key.clone(), shorten_diff(&(attributes + &hunks))));
         }
 
         if matches!(action, Action::Create | Action::Update) {
@@ -172,18 +180,40 @@ pub fn compare(
     Ok(comparison)
 }
 
-fn read_existing(session: &Session, keys: &[&Key]) -> Result<Vec<Option<Config>>, Error> {
-    // A list saves the reads of new configs. A user of only some groups gets none.
-    let listed = match api::list_configs(session, None) {
-        Ok(all) => Some(BTreeSet::from_iter(all.into_iter().map(|it| it.key))),
-        Err(Error::Input(_)) if !session.namespace_exists()? => Some(BTreeSet::new()),
-        Err(Error::Denied(_)) if session.client.is_connected() => None,
-        Err(error) => return Err(error),
-    };
+/// A list saves the reads of new configs. A user of only some groups gets none.
+fn list_keys(session: &Session) -> Result<Option<BTreeSet<Key>>, Error> {
+    match api::list_configs(session, None) {
+        Ok(all) => Ok(Some(all.into_iter().map(|it| it.key).collect())),
+        Err(Error::Input(_)) if !session.namespace_exists()? => Ok(Some(BTreeSet::new())),
+        Err(Error::Denied(_)) if session.client.is_connected() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
 
-    let read = parallel::map(keys, JOBS, |key| match listed.as_ref().map(|it| it.contains(*key)) {
+fn read_existing(
+    session: &Session,
+    keys: &[&Key],
+    listed: Option<&BTreeSet<Key>>,
+) -> Result<Vec<Option<Config>>, Error> {
+    let read = parallel::map(keys, JOBS, |key| match listed.map(|it| it.contains(*key)) {
         Some(false) => Ok(None),
         _ => api::get_config(session, key),
     });
     read.into_iter().collect()
+}
+
+/// Cuts long lines, and only counts those after the first ones.
+pub fn shorten_diff(text: &str) -> String {
+    const LINES_MAX: usize = 40;
+    const LINE_CHARS_MAX: usize = 200;
+
+    let cut = |line: &str| match line.char_indices().nth(LINE_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
+    };
+    let mut lines = text.split_terminator('\n').filter(|line| !line.starts_with("\\ No newline"));
+    let mut kept: Vec<_> = lines.by_ref().take(LINES_MAX).map(cut).collect();
+    let omitted = lines.count();
+    kept.extend((omitted > 0).then(|| format!("and {omitted} more lines")));
+    kept.join("\n")
 }

@@ -19,6 +19,25 @@ pub struct Namespace {
     pub modified_ms: u64,
 }
 
+impl Namespace {
+    /// Also returns the id.
+    pub(super) fn read_record<'a>(
+        key: &'a [u8],
+        value: &[u8],
+    ) -> Result<(&'a str, Self), DecodeError> {
+        let id = std::str::from_utf8(key).map_err(|_| "an id that is not UTF-8")?;
+        let mut reader = record::open_value(value)?;
+        let namespace = Self {
+            name: reader.text()?.into(),
+            description: reader.text()?.into(),
+            created_ms: reader.u64()?,
+            modified_ms: reader.u64()?,
+        };
+        reader.finish()?;
+        Ok((id, namespace))
+    }
+}
+
 /// All namespaces except `public`, by id.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Namespaces(BTreeMap<Box<str>, Namespace>);
@@ -121,15 +140,7 @@ impl ResourceKind for Namespaces {
         value: &[u8],
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
-        let id = std::str::from_utf8(key).map_err(|_| "an id that is not UTF-8")?;
-        let mut reader = record::open_value(value)?;
-        let namespace = Namespace {
-            name: reader.text()?.into(),
-            description: reader.text()?.into(),
-            created_ms: reader.u64()?,
-            modified_ms: reader.u64()?,
-        };
-        reader.finish()?;
+        let (id, namespace) = Namespace::read_record(key, value)?;
         self.0.insert(id.into(), namespace);
         Ok(())
     }

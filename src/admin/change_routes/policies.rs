@@ -16,7 +16,7 @@ use nacre_shards::durable::changes::request::ChangeOperation;
 use nacre_shards::message::result::CallError;
 use serde_json::Value;
 
-fn to_message(policy: &Policy) -> policies::Policy {
+pub fn to_message(policy: &Policy) -> policies::Policy {
     policies::Policy {
         name: policy.name.clone(),
         group_name: policy.group.clone(),

@@ -2,14 +2,15 @@
 //! never flags, because every local user can read a command line.
 
 use super::{EnvVars, Error};
-use crate::cli::{context, prompt, remote};
+use crate::cli::context::{self, Resolved};
+use crate::cli::{prompt, remote};
 use clap::Args;
 use nacre_migrate::http::{Auth, ClientLimits, HttpClient, HttpError};
 use nacre_migrate::side::Server;
 use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_remote::args::ConnectionArgs;
 use nacre_remote::client::parse_servers;
-use nacre_remote::http::MIGRATION_USER_AGENT;
+use nacre_remote::http::{MIGRATION_USER_AGENT, base_url};
 use nacre_remote::output::note;
 use nacre_remote::risk::OnRisk;
 use nacre_remote::variable::{self, get_variable};
@@ -134,6 +135,10 @@ impl Remote {
 }
 
 impl SourceAccess {
+    pub fn has_login(&self) -> bool {
+        self.user.is_some() || self.token_file.is_some()
+    }
+
     /// Prompts for the password if it is needed and was not given.
     pub fn remote(&self, address: &str, environment: &EnvVars) -> Result<Remote, Error> {
         let files = (self.password_file.as_deref(), self.token_file.as_deref());
@@ -193,6 +198,43 @@ impl TargetAccess {
             applied.map_err(|error| Error::cannot_run(error.to_string()))?;
         }
         Ok(target)
+    }
+
+    /// The new server as the other commands that write configs reach it, with all its nodes.
+    pub fn connection(
+        &self,
+        environment: &EnvVars,
+    ) -> Result<(ConnectionArgs, Resolved, Auth), Error> {
+        let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
+        let login = login(self.to_user.as_deref(), files, &TARGET_NAMES, environment)?;
+        let mut options = ConnectionArgs {
+            context: self.context.clone(),
+            user: self.to_user.clone(),
+            password_file: self.to_password_file.clone(),
+            token_file: self.to_token_file.clone(),
+            timeout: Some(super::IMPORT_TIMEOUT),
+            ..ConnectionArgs::default()
+        };
+        if let Some(address) = &self.to {
+            options.server = Some(base_url(address));
+            return Ok((options, Resolved { environment: Vec::new(), name: None }, login));
+        }
+
+        let failed = |error: nacre_remote::Error| Error::cannot_run(error.to_string());
+        let resolved = context::resolve(&options, environment).map_err(failed)?;
+        resolved.announce();
+        if let (None, Some(server)) = (&resolved.name, get_variable(environment, variable::SERVER))
+        {
+            note(&format!("using NACRE_SERVER ({server}) as the new server"));
+        }
+
+        let login = match login {
+            Auth::None => {
+                remote::resolve_login(&options, false, &resolved.environment).map_err(failed)?
+            }
+            given => given,
+        };
+        Ok((options, resolved, login))
     }
 
     /// Takes the first server of the environment or context, and its login unless flags give one.

@@ -1,9 +1,10 @@
 //! Turns the rows of Nacos' tables into configs and namespaces.
 
 use super::DumpError;
+use super::garbling::Garbling;
 use crate::configs::{Config, Name};
+use crate::file::ConfigFile;
 use crate::side::{Namespace, PUBLIC};
-use crate::source::ConfigFile;
 use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,7 +88,7 @@ impl Fields {
     }
 
     fn take_config(&mut self) -> Result<Config, String> {
-        let mut config = Config {
+        Ok(Config {
             content: self.take("content")?,
             kind: self.take_or("type", "text")?,
             app_name: self.take("app_name")?,
@@ -97,11 +98,7 @@ impl Fields {
             schema: self.take("c_schema")?,
             encrypted_data_key: self.take("encrypted_data_key")?,
             ..Config::default()
-        };
-
-        // Ciphertext must be stored as it is.
-        config.server_md5 = (!config.encrypted_data_key.trim().is_empty()).then(|| config.md5());
-        Ok(config)
+        })
     }
 }
 
@@ -112,6 +109,7 @@ pub struct Tables {
     /// The number of contents that match their column `md5`.
     pub verified: usize,
     file: ConfigFile,
+    garbling: Garbling,
     copies: BTreeMap<Name, Config>,
     conflicts: BTreeMap<Name, usize>,
     tags: BTreeMap<Name, BTreeSet<String>>,
@@ -158,6 +156,7 @@ impl Tables {
         let checksum = fields.take("md5").ok().and_then(|it| Md5::parse(&it));
         let is_intact = checksum.map(|it| it == config.md5());
         self.verified += usize::from(is_intact == Some(true));
+        checksum.inspect(|checksum| self.garbling.add(&name, &config.content, *checksum));
 
         if config.content.trim().is_empty() {
             self.file.skipped.push(format!("config {name}: the content is empty"));
@@ -217,6 +216,10 @@ impl Tables {
             return Err(DumpError::NoConfigs);
         }
 
+        if let Some(name) = self.garbling.example() {
+            return Err(DumpError::Garbled(name.to_string()));
+        }
+
         for (name, copy) in std::mem::take(&mut self.copies) {
             self.file.configs.entry(name).or_insert(copy);
         }
@@ -242,6 +245,7 @@ impl Tables {
             .iter()
             .map(|(reason, tables)| format!("rows of {}: {reason}", tables.join(", ")));
         self.file.skipped.splice(..0, lines);
+        self.file.has_stored_forms = true;
         Ok(self.file)
     }
 }

@@ -1,6 +1,6 @@
 use super::DumpError;
 use super::statement::{TOKENS_MAX, Target};
-use crate::source::ConfigFile;
+use crate::file::ConfigFile;
 use nacre_proto::charset::TextError;
 use nacre_shards::config::md5::Md5;
 

@@ -131,10 +131,10 @@ impl Import<'_> {
         plan: &ImportPlan,
         text: &mut String,
     ) -> Result<Vec<String>, HttpError> {
-        let Some(source) = self.source.as_server().filter(|_| plan.accounts.is_some()) else {
+        if plan.accounts.is_none() {
             return Ok(Vec::new());
-        };
-        let diff = AccountDiff::new([source, self.target], self.hashes, self.options.jobs)?;
+        }
+        let diff = AccountDiff::new([self.source, self.target], self.hashes, self.options.jobs)?;
 
         let passwords = &diff.passwords;
         text.push_str(&format!(

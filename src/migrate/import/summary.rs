@@ -1,13 +1,12 @@
 //! The differences that a plan has found, as lines for an operator.
 
 use super::{Import, ImportPlan};
+use crate::copy_configs::LISTED_MAX;
 use crate::diff;
 use crate::http::HttpError;
 use crate::item::Item;
-use crate::source::Source;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
 impl ImportPlan {
     /// The counts and the obstacles, for `nacre import --json`.
@@ -37,37 +36,13 @@ impl ImportPlan {
 impl Import<'_> {
     /// Reads both versions of the first configs that differ.
     pub(super) fn plan_diffs(&self, plan: &mut ImportPlan) -> Result<(), HttpError> {
-        for name in &plan.configs.differing_names {
+        for name in plan.configs.differing_names.iter().take(LISTED_MAX) {
             let old = self.source.config(name)?;
             let new = self.target.config(name)?;
             let lines = diff::describe_configs(name, [old.as_ref(), new.as_ref()]);
             plan.diffs.push(format!("{}\n{}", Item::Config(name.clone()), diff::indent(&lines, 2)));
         }
         Ok(())
-    }
-
-    /// Names all configs that differ from their checksum, because each needs a look.
-    pub(super) fn list_mismatches(&self, text: &mut String) {
-        let Source::File(file) = self.source else { return };
-        if !file.mismatches.is_empty() {
-            text.push_str(
-                "warning: these contents differ from their checksum in the column md5, so they \
-                 were edited or garbled; compare them with the old server:\n",
-            );
-        }
-        for name in &file.mismatches {
-            let _ = writeln!(text, "  {}", Item::Config(name.clone()));
-        }
-    }
-
-    /// The comparison after an import shows only that the server has what the file has.
-    pub(super) fn warn_of_mismatches(&self, text: &mut String) {
-        if let Source::File(file) = self.source
-            && let count @ 1.. = file.mismatches.len()
-        {
-            let _ =
-                writeln!(text, "warning: differ from the dump's own md5: {count}; see the plan");
-        }
     }
 }
 

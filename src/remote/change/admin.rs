@@ -43,7 +43,7 @@ pub fn run_policy_command(session: &mut Session, command: &PolicyCommand) -> Res
     }
 }
 
-fn list_policies(session: &Session) -> Result<Vec<Policy>, Error> {
+pub fn list_policies(session: &Session) -> Result<Vec<Policy>, Error> {
     session.client.send(&ListPolicies { namespace: session.namespace_param() })
 }
 
@@ -92,11 +92,6 @@ fn set_policy(session: &Session, options: &PolicyOptions) -> Result<(), Error> {
         let (configs, users) = (pluralize(configs, "config"), pluralize(users, "user"));
         format!("{line}it covers {configs}, and {users} can approve\n")
     })
-}
-
-/// Whether the namespace has a policy. A failure to list them counts as none.
-pub fn has_policies(session: &Session) -> bool {
-    list_policies(session).is_ok_and(|all| !all.is_empty())
 }
 
 /// Writes a stage as on the command line.

@@ -58,6 +58,27 @@ pub fn type_by_extension(data_id: &str) -> &'static str {
     }
 }
 
+/// Whether a file is a copy that a person, an editor or a merge has left, such as `app.yml.old`.
+/// A name that ends with a config's extension never is one.
+pub fn is_backup_copy(name: &str, has_sibling: impl Fn(&str) -> bool) -> bool {
+    const ENDINGS: [&str; 10] =
+        ["bak", "backup", "copy", "old", "orig", "rej", "save", "swp", "temp", "tmp"];
+    let is_config = |name: &str| type_by_extension(name) != "text";
+    if is_config(name) {
+        return false;
+    }
+
+    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
+    let word = ending.trim_end_matches(|it: char| it.is_ascii_digit());
+    // After a config's name: a date or a number, or anything if that config is there too.
+    let mut splits = name.match_indices(['.', '-', '_', ' ']).map(|(at, _)| name.split_at(at));
+    let is_dated = |rest: &str| !rest.contains(char::is_alphabetic);
+
+    name.ends_with(['~', '#'])
+        || ENDINGS.iter().any(|it| word.eq_ignore_ascii_case(it))
+        || splits.any(|(stem, rest)| is_config(stem) && (is_dated(rest) || has_sibling(stem)))
+}
+
 /// Collects validation errors of config contents, so that one run reports all of them.
 #[derive(Default)]
 pub struct ContentValidator {
@@ -100,6 +121,24 @@ impl ContentValidator {
         match self.problems.is_empty() {
             true => Ok(()),
             false => Err(Error::Input(format_list("validation failed", &self.problems))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_copies_are_told_from_configs() {
+        let is_copy = |name| is_backup_copy(name, |sibling| sibling == "app.yml");
+
+        for name in ["a.yml~", "a.BAK", "a.yml.bak2", "a.yml.2027-01-01", "app.yml_before", "a.rej"]
+        {
+            assert!(is_copy(name), "{name}");
+        }
+        for name in ["old.yml", "app.yml.json", "com.shop.v2", "service.vgroup", "b.yml.gray"] {
+            assert!(!is_copy(name), "{name}");
         }
     }
 }

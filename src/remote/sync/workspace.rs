@@ -265,6 +265,17 @@ fn pair_files_with_configs(
         let item = items_by_key.entry(config.key).or_insert_with_key(Item::new);
         (item.versions.server, item.config_type) = (Some(config.md5), Some(config.config_type));
     }
+    let is_copy = |(key, item): &(&Key, &Item)| {
+        let has_sibling = |name: &str| {
+            items_by_key.contains_key(&Key { group: key.group.clone(), data_id: name.to_owned() })
+        };
+        item.versions.server.is_none() && content::is_backup_copy(&key.data_id, has_sibling)
+    };
+    for key in Vec::from_iter(items_by_key.iter().filter(is_copy).map(|(key, _)| key.clone())) {
+        note(&format!("ignoring {}: it is a backup copy", names::path_of(&key)));
+        items_by_key.remove(&key);
+    }
+
     let (mut kept, mut ignored_files) = (BTreeMap::new(), 0);
     for (key, item) in items_by_key {
         match is_user_config(session, &key)? {

@@ -304,6 +304,8 @@ export interface OwnRoutes {
       namespaceId?: string | null;
       source?: string | null;
       dryRun?: boolean | null;
+      earlierConfigs?: number | string | null;
+      earlierBytes?: number | string | null;
     };
     body: object;
   };

@@ -1,9 +1,11 @@
-//! The source of the configs to migrate: a running server or a file.
+//! The configs of a dump, an archive or a directory, as they are read for an import.
 
-use super::configs::{Config, ConfigRow, ListScope, Name, PAGE_ROWS};
-use super::http::HttpError;
-use super::side::{Namespace, Server};
+use super::configs::{Config, Name};
+use super::side::Namespace;
 use nacre_admin::archive::{self, ArchiveError, UnpackedArchive};
+use nacre_remote::import::{Source, SourceKind, SourceNamespace};
+use nacre_remote::plan::NamespaceDetails;
+use nacre_remote::type_by_extension;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What an exported zip file, an SQL dump or a directory contains.
@@ -18,6 +20,10 @@ pub struct ConfigFile {
     pub(crate) failures: Vec<String>,
     /// The configs whose content differs from the checksum that the file has for it.
     pub(crate) mismatches: BTreeSet<Name>,
+    /// The namespaces of the configs are the user's words, so none is created.
+    pub(crate) has_typed_namespace: bool,
+    /// Contents are as a server stores them, with the keys of encrypted ones.
+    pub(crate) has_stored_forms: bool,
 }
 
 impl ConfigFile {
@@ -34,7 +40,8 @@ impl ConfigFile {
 
         match (ids, ids.iter().find(|id| !is_known(id))) {
             ([], _) => return Ok(()),
-            ([target], _) if used.len() == 1 => {
+            ([target], unknown) if used.len() == 1 => {
+                self.has_typed_namespace = unknown.is_some();
                 let moved = |name| Name { namespace: target.clone(), ..name };
                 let configs = std::mem::take(&mut self.configs).into_iter();
                 self.configs = configs.map(|(name, config)| (moved(name), config)).collect();
@@ -52,17 +59,26 @@ impl ConfigFile {
         Ok(())
     }
 
-    pub(crate) fn list_namespaces(&self) -> Vec<Namespace> {
-        let mut all = self.namespaces.clone();
-        for Name { namespace: id, .. } in self.configs.keys() {
-            all.entry(id.clone()).or_insert_with(|| Namespace {
-                id: id.clone(),
-                name: id.clone(),
-                description: String::new(),
-                configs: 0,
+    pub fn into_source(self, kind: SourceKind) -> Source {
+        let described = self.namespaces.into_values().map(|Namespace { id, name, description, .. }| {
+            let name = if name.is_empty() { id.clone() } else { name };
+            let details = Some(NamespaceDetails { name, description });
+            (id, SourceNamespace { details, ..SourceNamespace::default() })
+        });
+        let mut namespaces = BTreeMap::from_iter(described);
+
+        for (name, config) in self.configs {
+            let key = name.key();
+            let namespace = namespaces.entry(name.namespace).or_insert_with_key(|id| {
+                let details = NamespaceDetails { name: id.clone(), description: String::new() };
+                let details = (!self.has_typed_namespace).then_some(details);
+                SourceNamespace { details, ..SourceNamespace::default() }
             });
+            namespace.configs.insert(key, config.into_incoming(self.has_stored_forms));
         }
-        all.into_values().collect()
+
+        let mismatches = self.mismatches.iter().map(|name| format!("config {name}")).collect();
+        Source { kind, namespaces, skipped: self.skipped, failures: self.failures, mismatches }
     }
 
     /// Reads an exported zip file.
@@ -87,62 +103,19 @@ impl ConfigFile {
             };
             (name, config)
         };
-        let unrecognized = unpacked.unrecognized.into_iter();
-        Self {
+        let mut file = Self {
             configs: unpacked.items.into_iter().map(named).collect(),
-            skipped: unrecognized.map(|one| format!("{}: {}", one.name, one.reason)).collect(),
+            has_typed_namespace: true,
             ..Self::default()
-        }
-    }
-}
-
-pub enum Source {
-    Server(Box<Server>),
-    File(ConfigFile),
-}
-
-impl Source {
-    /// Calls `page` with each page of a namespace's configs and the namespace's total config count.
-    pub fn for_each_config_page<E: From<HttpError>>(
-        &self,
-        namespace: &str,
-        page: &mut dyn FnMut(Vec<ConfigRow>, u64) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let archive = match self {
-            Self::Server(side) => {
-                return side.for_each_config_page(namespace, ListScope::WithInternal, page);
-            }
-            Self::File(archive) => archive,
         };
-        let row = |(name, config): (&Name, &Config)| ConfigRow {
-            name: name.clone(),
-            id: String::new(),
-            md5: config.md5(),
-            kind: Some(config.kind.clone()),
-        };
-        let first =
-            Name { namespace: namespace.to_owned(), group: String::new(), data_id: String::new() };
-        let configs =
-            archive.configs.range(first..).take_while(|(name, _)| name.namespace == namespace);
-        let rows: Vec<ConfigRow> = configs.map(row).collect();
-        for part in rows.chunks(PAGE_ROWS) {
-            page(part.to_vec(), rows.len() as u64)?;
-        }
-        Ok(())
-    }
 
-    /// A config with its attributes; `None` if it no longer exists.
-    pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
-        match self {
-            Self::Server(side) => side.config(name),
-            Self::File(archive) => Ok(archive.configs.get(name).cloned()),
+        for entry in unpacked.unrecognized {
+            let is_hidden = entry.name.split('/').any(|it| it.starts_with('.') || it == "__MACOSX");
+            let is_config = !is_hidden && type_by_extension(&entry.name) != "text"
+                || entry.missing_from == Some(archive::MissingPart::File);
+            let lines = if is_config { &mut file.failures } else { &mut file.skipped };
+            lines.push(format!("{}: {}", entry.name, entry.reason));
         }
-    }
-
-    pub fn as_server(&self) -> Option<&Server> {
-        match self {
-            Self::Server(side) => Some(side),
-            Self::File(_) => None,
-        }
+        file
     }
 }
