@@ -3,8 +3,11 @@
 //! No node sees such a client. Until it has had time to return, the remaining clients prove neither
 //! that all have received a list, nor that all have started since a change.
 
-use crate::key::{ConfigName, PeerId};
+use crate::application::longest_pause_ms;
+use crate::key::PeerId;
+use crate::presence::Departure;
 use ahash::RandomState;
+use nacre_types::absence::{POLL_GAP_MS, RECONNECT_GRACE_MS, RECONNECT_MS, RUST_PAUSE_MS};
 use std::hash::Hash;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,11 +68,38 @@ fn raise(time: &AtomicU64, tick_ms: u64) {
     }
 }
 
-/// All times are [`Now::tick_ms`](crate::time::Now::tick_ms), and 0 stands for never.
+/// When the processes that may have an older content of a config, but no connection, are back.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ExpectedReturns {
+    /// From now on, if they can reach a node.
+    pub wait_ms: u64,
+    /// From the time at which they can, if that is later. 0 if all have announced their exit.
+    pub pause_ms: u64,
+}
+
+impl ExpectedReturns {
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            wait_ms: self.wait_ms.max(other.wait_ms),
+            pause_ms: self.pause_ms.max(other.pause_ms),
+        }
+    }
+}
+
+/// Unless stated otherwise, times are [`Now::tick_ms`](crate::time::Now::tick_ms), and 0 stands for
+/// never.
 #[derive(Debug, Default)]
 pub struct Absences {
-    /// By when the departed listeners of each config have returned or are gone.
-    listeners: LatestTimes,
+    /// By when the departed holders of each config have returned or are gone. Clients with unknown
+    /// reads are under their namespace.
+    holders: LatestTimes,
+    /// For each config, the longest [`ExpectedReturns::pause_ms`] of those holders.
+    pauses: LatestTimes,
+    /// When any config was last written, in Unix milliseconds.
+    written_ms: AtomicU64,
+    /// When this node last did not accept clients.
+    closed_ms: AtomicU64,
     /// When each client, and each address, last registered an instance that was retained.
     providers: LatestTimes,
     /// When a client of each departed peer last did so.
@@ -83,14 +113,64 @@ pub struct Absences {
 }
 
 impl Absences {
-    pub(crate) fn expect_listener_until(&self, name: ConfigName<'_>, tick_ms: u64) {
-        raise(self.listeners.slot(name.hash()), tick_ms);
+    pub fn record_config_write(&self, unix_ms: u64) {
+        raise(&self.written_ms, unix_ms);
     }
 
-    /// For how much longer a departed listener of the config may return; 0 if none is expected.
-    pub fn listener_wait_ms(&self, name: ConfigName<'_>, tick_ms: u64) -> u64 {
-        let until_ms = self.listeners.slot(name.hash()).load(Ordering::Relaxed);
-        until_ms.saturating_sub(tick_ms)
+    pub fn record_closed(&self, tick_ms: u64) {
+        raise(&self.closed_ms, tick_ms);
+    }
+
+    pub(crate) fn last_config_write_ms(&self) -> u64 {
+        self.written_ms.load(Ordering::Relaxed)
+    }
+
+    /// `key` identifies a config, or a namespace of which the client may have read any. The empty
+    /// namespace stands for all.
+    pub(crate) fn expect_holder(
+        &self,
+        key: impl Hash + Copy,
+        departure: Departure,
+        sdk: &str,
+        tick_ms: u64,
+    ) {
+        let pause_ms = (!departure.is_announced()).then(|| longest_pause_ms(sdk));
+        raise(self.holders.slot(key), tick_ms + departure.return_ms() + pause_ms.unwrap_or(0));
+        raise(self.pauses.slot(key), pause_ms.map_or(0, |ms| ms + RECONNECT_MS));
+    }
+
+    fn recorded_returns(&self, key: impl Hash + Copy, tick_ms: u64) -> ExpectedReturns {
+        ExpectedReturns {
+            wait_ms: self.holders.slot(key).load(Ordering::Relaxed).saturating_sub(tick_ms),
+            pause_ms: self.pauses.slot(key).load(Ordering::Relaxed),
+        }
+    }
+
+    /// For the clients that may have read any config of the namespace.
+    pub fn expected_unknown_returns(&self, namespace: &str, tick_ms: u64) -> ExpectedReturns {
+        self.recorded_returns(namespace, tick_ms).merge(self.recorded_returns("", tick_ms))
+    }
+
+    pub(crate) fn record_poll_gap(&self, name: impl Hash, tick_ms: u64) {
+        raise(self.holders.slot(name), tick_ms + POLL_GAP_MS);
+    }
+
+    /// `age_ms` is the time since the config was created. If it is older than this node's last
+    /// opening, any SDK may have read it and be waiting to reconnect.
+    pub fn expected_returns(
+        &self,
+        name: impl Hash + Copy,
+        age_ms: u64,
+        tick_ms: u64,
+    ) -> ExpectedReturns {
+        let recorded = self.recorded_returns(name, tick_ms);
+        let open_ms = tick_ms.saturating_sub(self.closed_ms.load(Ordering::Relaxed));
+        if age_ms <= open_ms {
+            return recorded;
+        }
+
+        let pause_ms = RUST_PAUSE_MS + RECONNECT_GRACE_MS;
+        recorded.merge(ExpectedReturns { wait_ms: pause_ms.saturating_sub(open_ms), pause_ms })
     }
 
     pub(crate) fn expect_resubscriptions_until(&self, tick_ms: u64) {
@@ -142,14 +222,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_departure_concerns_only_its_config_and_expires() {
-        let name = |data_id| ConfigName { namespace: "n", group: "g", data_id };
+    fn a_node_that_has_just_opened_expects_the_holders_of_older_configs() {
         let absences = Absences::default();
-        absences.expect_listener_until(name("a"), 11_000);
-        absences.expect_listener_until(name("a"), 2_000);
+        absences.record_closed(5_000);
 
-        assert_eq!(absences.listener_wait_ms(name("a"), 1_001), 9_999);
-        assert_eq!(absences.listener_wait_ms(name("a"), 11_000), 0);
-        assert_eq!(absences.listener_wait_ms(name("b"), 1_001), 0);
+        assert_eq!(absences.expected_returns(1, 2_000, 6_000).wait_ms, 78_000);
+        assert_eq!(absences.expected_returns(1, 900, 6_000), ExpectedReturns::default());
     }
 }

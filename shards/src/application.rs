@@ -60,8 +60,8 @@ pub fn deadlocks_on_early_redirect(sdk: &str) -> bool {
 }
 
 /// Whether a redirect may name a member to the SDK. Java follows it only if its own list has the
-/// host, so it never goes around a load balancer. Go follows it too, but then tries no other server,
-/// and would lose its instances if it cannot reach that one.
+/// host, so it never goes around a load balancer. Go follows it too, but then tries no other
+/// server, and would lose its instances if it cannot reach that one.
 pub fn accepts_redirect_target(sdk: &str) -> bool {
     sdk.starts_with("Nacos-Java-Client")
 }

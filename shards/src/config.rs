@@ -4,6 +4,8 @@ pub mod attributes;
 pub mod capacity;
 pub mod change;
 pub mod class;
+pub mod config_use;
+pub mod departed_holder;
 pub mod details;
 pub mod entry;
 pub mod fingerprint;

@@ -74,6 +74,8 @@ pub struct ConfigCounters {
     /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`] or
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] while verifying that configs are up to date.
     pub verify_overflows: u64,
+    /// Reads that were not remembered because of [`crate::limits::FIRST_READS_MAX`].
+    pub reads_forgotten: u64,
     /// Proposals rejected at apply time: CAS mismatch, capacity limit or gray variant limit.
     pub rejected: u64,
     /// Proposals that failed to commit (disk error, no leader, full queue); error 503.

@@ -35,6 +35,8 @@ mod unnumbered_acks;
 
 use crate::auth::resource::for_service;
 use crate::budget::usage::Ledger;
+use crate::config::config_use::{ConfigUse, NameHash};
+use crate::config::departed_holder::DepartedHolder;
 use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
@@ -473,7 +475,7 @@ impl HomeState {
         self.history.record_withdrawal(cx, conn, departure.has_timed_out());
         self.consumers.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
         self.drain_waits.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
-        self.record_departed_listeners(conn, departure, turn);
+        self.record_departed_holder(conn, departure, turn);
 
         let absences = self.cx.env.tables.local().absences();
         let is_client =
@@ -488,18 +490,28 @@ impl HomeState {
     }
 
     /// Notes the configs of which a client may still use older content.
-    fn record_departed_listeners(&self, conn: ConnKey, departure: Departure, turn: &Turn<'_>) {
+    fn record_departed_holder(&self, conn: ConnKey, departure: Departure, turn: &Turn<'_>) {
         let Some(connection) = self.cx.conns.get(conn) else { return };
-        let now = turn.now;
-        let connected_ms = connection.connected_ms(now.unix_ms, turn.run_time_ms);
-        let tables = &self.cx.env.tables;
+        let Some(profile) = self.cx.conns.try_profile(connection) else { return };
+        let (tables, idle) = (&self.cx.env.tables, ConfigUse::default());
+        let (absences, tick_ms) = (tables.local().absences(), turn.now.tick_ms);
+        let listened =
+            || self.listeners.subscriptions().watched_keys(connection).map(|it| it.name());
 
-        for key in self.listeners.subscriptions().watched_keys(connection) {
-            let has_started_since_change = connection.has_started()
-                && tables.modify_time(key.name()).is_some_and(|it| it <= connected_ms);
-            if !has_started_since_change {
-                let until_ms = now.tick_ms + departure.return_ms();
-                tables.local().absences().expect_listener_until(key.name(), until_ms);
+        let holder = DepartedHolder {
+            usage: connection.config_use().unwrap_or(&idle),
+            departure,
+            sdk: &profile.client_version,
+            connected_ms: connection.connected_ms(turn.now.unix_ms, turn.run_time_ms),
+        };
+        let times = listened().map(|name| (NameHash::new(name), tables.modify_time(name)));
+        holder.record(absences, times, tick_ms);
+
+        if profile.may_read_configs() && holder.usage.has_unknown_reads() {
+            let tenant = (!profile.tenant.is_empty() || listened().next().is_none())
+                .then_some(&*profile.tenant);
+            for namespace in listened().map(|name| name.namespace).chain(tenant) {
+                holder.record_unknown_reads(absences, namespace, tick_ms);
             }
         }
     }

@@ -136,6 +136,9 @@ pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 /// request that could exceed it is rejected entirely, with a typed response and errorCode 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
+/// Configs whose first content a connection remembers. With more, it may have read any config.
+pub const FIRST_READS_MAX: usize = 1_024;
+
 /// Maximum resends of a config notification that the client acknowledges without then querying or
 /// listening. After that, nothing is resent until the client queries or listens again.
 pub const NOTIFICATION_REPEATS_MAX: u8 = 4;

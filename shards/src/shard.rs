@@ -139,6 +139,9 @@ impl Shard {
                 self.handle_request(now, from, core_request, effects);
             }
             Message::Applied { changes, removals, slots } => {
+                if !changes.is_empty() {
+                    self.home.cx.env.tables.local().absences().record_config_write(now.unix_ms);
+                }
                 self.home.listeners.share_changes(&changes, now);
                 self.home
                     .listeners

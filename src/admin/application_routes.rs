@@ -12,7 +12,7 @@ use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_api::http_api::typed_request::raw_name;
 use nacre_control::applications::contents::ExpectedContent;
-use nacre_control::applications::restarts::{self, UnusedConfigs};
+use nacre_control::applications::restarts::{self, Assumptions};
 use nacre_control::applications::{dependencies, details, list};
 use nacre_control::operator_edits::{self, Selection};
 use nacre_messages::applications::{
@@ -169,9 +169,8 @@ async fn get_config_restarts(
     let formal = entry.as_ref().and_then(|it| it.formal.as_ref()).ok_or_else(missing)?;
     let since = formal.modified_ms;
 
-    let expected =
-        ExpectedContent { key, accepted: vec![Some(formal.md5)], modified_ms: Some(since) };
-    let report = report_restarts(api, input, vec![expected], since, UnusedConfigs::Unknown).await?;
+    let expected = ExpectedContent { key, accepted: vec![Some(formal.md5)] };
+    let report = report_restarts(api, input, vec![expected], since, Assumptions::default()).await?;
     Ok(run_blocking(move || Json::new(&report)).await)
 }
 
@@ -193,10 +192,12 @@ async fn get_change_restarts(
     };
     let (configs, states): (Vec<_>, Vec<_>) = jobs::run("review", examine).await??;
 
-    let unused =
-        if request.ignore_unused { UnusedConfigs::Ignored } else { UnusedConfigs::Unknown };
+    let assumptions = Assumptions {
+        ignores_unused: request.ignore_unused,
+        ignores_reconnected: request.ignore_reconnected,
+    };
 
-    let mut report = report_restarts(api, input, configs, since, unused).await?;
+    let mut report = report_restarts(api, input, configs, since, assumptions).await?;
     report.reverted_by = api.tables.changes().reverted_by(change);
     for (item, state) in change.items.iter().zip(&states) {
         report.overwritten_configs.extend((*state != ItemState::InEffect).then(|| item.label()));
@@ -222,8 +223,8 @@ async fn report_restarts(
     input: &Input<'_>,
     configs: Vec<ExpectedContent>,
     since: u64,
-    unused: UnusedConfigs,
+    assumptions: Assumptions,
 ) -> Result<RestartReport, CallError> {
     let _permit = api.searches.acquire()?;
-    restarts::report(control(api), &RequestCaller { api, input }, configs, since, unused).await
+    restarts::report(control(api), &RequestCaller { api, input }, configs, since, assumptions).await
 }

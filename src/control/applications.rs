@@ -2,7 +2,6 @@
 
 mod client_problems;
 pub mod contents;
-pub mod departures;
 pub mod dependencies;
 pub mod details;
 mod dubbo;

@@ -1,7 +1,6 @@
 //! Registers the queries of the controllers.
 
 use crate::admin_channel::AdminQuery;
-use crate::applications::departures::DeparturesQuery;
 use crate::audience::counts::ListenerCountsQuery;
 use crate::audience::gray::AudienceQuery;
 use crate::context::Context;
@@ -26,7 +25,6 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<AdminQuery>(),
     QueryHandler::new::<AudienceQuery>(),
     QueryHandler::new::<DeliveryQuery>(),
-    QueryHandler::new::<DeparturesQuery>(),
     QueryHandler::new::<EvidenceQuery>(),
     QueryHandler::new::<LearnPasswordsQuery>(),
     QueryHandler::new::<ListenerCountsQuery>(),

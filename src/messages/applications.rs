@@ -274,14 +274,14 @@ impl StartCounts {
     }
 }
 
-/// Which listeners of a config, or of the configs of a change, have started since it changed.
+/// Which listeners and readers of a config, or of those of a change, have started since it changed.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RestartReport {
-    /// Whether all have, with that content. It is unknown if one of the configs has no listener.
+    /// Whether all have, with that content. It is unknown if one of the configs has neither.
     pub verdict: Verdict,
-    /// Set if the verdict is unknown only because a listener may be reconnecting: the time after
+    /// Set if the verdict is unknown only because a process may be reconnecting: the time after
     /// which it has either returned or stopped.
     pub retry_after_ms: Option<u64>,
     pub since: u64,
@@ -294,8 +294,15 @@ pub struct RestartReport {
     pub counts: StartCounts,
     /// The first processes that the user may see, beginning with those that have not started.
     pub rows: Vec<ProcessStart>,
-    /// The configs that have no listener, as `GROUP/DATA_ID`.
+    /// The configs that have no listener and no reader, as `GROUP/DATA_ID`.
     pub unused_configs: Vec<String>,
+    /// The other connections of the namespace that have reconnected, so that it is unknown what
+    /// their processes have read.
+    #[serde(default)]
+    pub reconnected_count: usize,
+    /// The first of their applications that the user may see.
+    #[serde(default)]
+    pub reconnected: Vec<String>,
     pub coverage: ProcessCoverage,
 }
 

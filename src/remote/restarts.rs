@@ -4,7 +4,7 @@ use crate::change::args::RestartArgs;
 use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
-use crate::output::{format_time, note, table};
+use crate::output::{format_time, note, pluralize, table};
 use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, StartStatus};
 use nacre_messages::changes::Change;
 use nacre_messages::requests::{ApiRequest, GetChangeRestarts, GetConfigRestarts};
@@ -47,6 +47,7 @@ pub fn of_change(session: &Session, change: &Change, args: RestartArgs) -> Optio
     let request = GetChangeRestarts {
         change: session.change_params(change.id),
         ignore_unused: args.ignore_unused,
+        ignore_reconnected: args.ignore_reconnected,
     };
     let read = || fetch(session, &request);
 
@@ -102,16 +103,20 @@ fn remedy(report: &RestartReport, args: RestartArgs) -> &'static str {
             "some have read another content: stop any gray release, and restart them"
         }
         _ if report.retry_after_ms.is_some() => {
-            "a new connection may be an old process that has not listened again yet, so try again"
+            "an old process may still reconnect, or has not listened again yet, so try again"
         }
         StartCounts { unknown: 1.., .. } => {
-            "restart those that stay unknown; a 1.x client without an instance always does"
+            "restart those that stay unknown; a 1.x client always does"
+        }
+        _ if report.reconnected_count > 0 && !args.ignore_reconnected => {
+            "restart the applications that have reconnected, or add --ignore-reconnected if none \
+             of them reads these configs"
         }
         _ if !report.coverage.gaps().is_empty() => "some may be missing, so try again",
         StartCounts { started: 1.., .. } if !args.ignore_unused => {
             "if no application reads the configs that have no listener, add --ignore-unused"
         }
-        _ => "no process listens to its configs",
+        _ => "no process uses its configs",
     }
 }
 
@@ -127,7 +132,7 @@ pub fn describe(report: &RestartReport) -> String {
     let StartCounts { started, not_started, unknown } = report.counts;
     let since = format_time(report.since);
     let mut text = format!(
-        "\nListening processes since the change at {since} UTC: \
+        "\nProcesses since the change at {since} UTC: \
          {started} started, {not_started} not started, {unknown} unknown\n"
     );
 
@@ -142,13 +147,20 @@ pub fn describe(report: &RestartReport) -> String {
 
     let unused =
         report.unused_configs.iter().map(|it| format!("who reads {it}, which has no listener"));
-    for gap in unused.chain(report.coverage.gaps()) {
+    let reconnected = (report.reconnected_count > 0).then(|| {
+        let names = report.reconnected.join(", ");
+        format!(
+            "what {} read before reconnecting: {names}",
+            pluralize(report.reconnected_count, "other client")
+        )
+    });
+    for gap in unused.chain(reconnected).chain(report.coverage.gaps()) {
         text += &format!("unknown: {}\n", one_line(&gap));
     }
     for config in &report.overwritten_configs {
         text += &format!("no longer in effect: the change of {}\n", one_line(config));
     }
-    text + "not checked: processes that are stopped, or that do not listen\n"
+    text + "not checked: processes that are stopped, or that have read over HTTP\n"
 }
 
 fn to_cells(row: &ProcessStart) -> [String; 5] {

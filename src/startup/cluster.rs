@@ -19,6 +19,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::Metrics;
+use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::tick;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
@@ -42,6 +43,7 @@ use std::time::Duration;
 const SECRET_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct ClusterContext {
+    pub epoch: Epoch,
     pub stop: Stop,
     pub halt: HaltSignal,
     pub readiness: Readiness,

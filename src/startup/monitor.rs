@@ -229,6 +229,10 @@ impl ClusterMonitor {
         let to_target =
             |it: &Hello| Some(Target { address: ServerAddr::from_member(&it.address)?, share: 1 });
         readiness.set_replacement(replacement.and_then(to_target));
+        if readiness.state() != ReadinessState::Up {
+            let shared = &self.node.shared;
+            shared.tables.local().absences().record_closed(shared.epoch.elapsed_ms());
+        }
         readiness.set_stop_targets(balance::stop_targets(&self.node, cluster));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             StopPhase::Running => {

@@ -431,6 +431,7 @@ fn serve_admin_socket(
 
 fn cluster_context(shared: &NodeContext, shard_client: ShardClient) -> cluster::ClusterContext {
     cluster::ClusterContext {
+        epoch: shared.epoch,
         halt: shared.halt.clone(),
         stop: shared.stop.clone(),
         readiness: shared.readiness.clone(),

@@ -44,6 +44,9 @@ pub const GO_RELISTEN_MS: u64 = 310_000;
 /// long. Until then it may still acknowledge pushes on it.
 pub const REPLACEMENT_MS: u64 = 180_000;
 
+/// A process that has stopped responding, because it is frozen or cut off, is gone after this.
+pub const SUSPENSION_MS: u64 = 900_000;
+
 /// An application has exited, or has been replaced, this long after it has deregistered.
 pub const SHUTDOWN_MS: u64 = 60_000;
 

@@ -186,7 +186,7 @@ fn a_changed_config_without_listeners_leaves_a_required_restart_unknown() {
     }
     cli.ok("config replace old-host new-host --yes");
     let _started = Process::start(&server, 1, "orders");
-    until("the registration in the timeline", || cli.ok("change show 1").contains("1 started"));
+    until("the start", || cli.ok("change show 1").contains("1 started"));
 
     cli.fails(1, "change show 1 --require-restart", "add --ignore-unused");
     let output = cli.exits(0, "change show 1 --require-restart --ignore-unused");
@@ -261,7 +261,41 @@ fn a_connection_that_may_still_listen_leaves_a_required_restart_unknown() {
     let other = json!({ "group": GROUP, "dataId": "other", "md5": "" });
     let listen = json!({ "listen": true, "configListenContexts": [other] });
     call_json(&old, "ConfigBatchListenRequest", &listen, &[]);
-    cli.ok(require);
+    cli.fails(1, require, "add --ignore-reconnected");
+    cli.ok(&format!("{require} --ignore-reconnected"));
+}
+
+#[test]
+fn a_process_that_has_read_the_config_once_must_restart_too() {
+    let (server, cli) = start();
+    cli.put_config("a -g g --type properties", "db=old");
+    let start_reader = || {
+        let client = connect(&server, "config", "127.0.1.2", "");
+        call_json(&client, "ConfigQueryRequest", &json!({ "group": GROUP, "dataId": "a" }), &[]);
+        client
+    };
+    let reader = start_reader();
+    cli.ok("config set a -g g db=new");
+    let _listener = Process::start(&server, 1, "orders");
+    let require = "change show 1 --require-restart";
+    cli.fails(1, require, "not all processes");
+
+    drop(reader);
+    let _reader = start_reader();
+    until("the exit", || cli.ok("change show 1").contains("2 started, 0 not started"));
+    cli.fails(0, require, "may be reconnecting");
+}
+
+#[test]
+fn a_restarted_node_waits_for_the_longest_pause_of_an_sdk() {
+    let (mut server, cli) = start();
+    let require = move_database(&cli);
+    server.terminate_and_restart();
+    let _started = Process::start(&server, 1, "orders");
+
+    cli.fails(1, require, "may still reconnect");
+    let report = send_ok(&server, "GET", "/nacos/v3/console/cs/change/restarts?id=1").data();
+    assert!(report["retryAfterMs"].as_u64().unwrap() > 30_000, "{report}");
 }
 
 #[test]

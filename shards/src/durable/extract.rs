@@ -28,7 +28,12 @@ impl NamespaceExtract {
         Self { id: id.to_owned(), ..Self::default() }
     }
 
-    pub fn add_record(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+    pub fn add_record(
+        &mut self,
+        table: Table,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<(), DecodeError> {
         match table {
             Table::Config => {
                 let name = record::read_config_key(key)?;

@@ -86,13 +86,9 @@ impl ConfigListeners {
         cx: &mut Context,
         conn: ConnKey,
         key: &ConfigKey,
-        mut client: Listener,
+        client: Listener,
         is_current: bool,
     ) -> bool {
-        if is_current {
-            client.confirm_copy();
-        }
-
         let is_verified = is_current || !self.client_copy_may_be_newer(cx, client.md5);
         let Some(connection) = cx.conns.get_mut(conn) else { return is_verified };
         let configs = self.listeners.topics().len();

@@ -15,7 +15,6 @@ mod proxied;
 pub mod published;
 mod redirect;
 pub mod setup;
-pub mod start;
 pub mod table;
 pub mod users;
 
@@ -148,6 +147,14 @@ impl Connections {
 
     pub(crate) fn try_profile(&self, connection: &Connection) -> Option<&ClientProfile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
+    }
+
+    /// Notes a read or a publish, and returns whether the client's process is starting.
+    pub(crate) fn record_config_request(&mut self, conn: ConnKey, run_time_ms: u64) -> bool {
+        self.table.get_mut(conn).is_some_and(|connection| {
+            let age_ms = connection.age_ms(run_time_ms);
+            connection.resources.get_or_insert_default().config_use.record_request(age_ms)
+        })
     }
 
     pub(crate) fn resources_mut(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {

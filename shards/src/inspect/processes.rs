@@ -6,6 +6,7 @@ use crate::application::{
     is_dubbo_interface, name_in_dubbo_config, name_in_dubbo_instance, names_all_connections,
     relisten_ms, reported_name,
 };
+use crate::config::config_use::{ConfigUse, NameHash, Start};
 use crate::config::fingerprint::Fingerprint;
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
@@ -19,6 +20,7 @@ use crate::message::inspection::processes::{
     Table,
 };
 use crate::message::inspection::rollout::Publisher;
+use crate::message::profile::ClientProfile;
 use crate::naming::host::Host;
 use crate::naming::services::Service;
 use crate::owner::OwnerState;
@@ -126,15 +128,16 @@ impl<'a> PageBuilder<'a> {
         let subscribed = || home.subscriptions.watched_keys(connection);
         let listened = || home.listeners.subscriptions().watched_keys(connection);
 
-        // A client that names no namespace may use any.
         let scope = self.scope;
-        if profile.tenant.is_empty() || scope.namespaces.contains(&*profile.tenant) {
-            self.expect_listeners(connection, &profile.client_version, clock);
-        }
+        let copies = self.find_copies(home, slot, connection);
+        let has_unknown_reads = !scope.configs.is_empty()
+            && profile.may_read_configs()
+            && self.has_unknown_reads(home, connection, profile, clock);
 
         let mut is_selected = (name.is_none() || !names_all_connections(&profile.client_version))
             && scope.hosts.contains(&connection.own_ip());
         is_selected |= name.is_some_and(|it| scope.has_name(it));
+        is_selected |= has_unknown_reads || !copies.is_empty();
         if !is_selected
             && (!scope.namespaces.is_empty() || name.is_none() && !scope.name_part.is_empty())
         {
@@ -148,14 +151,6 @@ impl<'a> PageBuilder<'a> {
             return;
         }
 
-        let copy = |key: &ConfigKey| {
-            let listener = home.listeners.subscriptions().listener_of(slot, key)?;
-            Some(ConfigCopy {
-                key: key.clone(),
-                first: listener.first_copy(),
-                current: listener.md5,
-            })
-        };
         let row = ConnectionUsage {
             conn: conns.table().key_of(slot, connection),
             id: connection.id(),
@@ -165,23 +160,63 @@ impl<'a> PageBuilder<'a> {
             reported_name: name.map(str::to_owned),
             user: conns.client_at(slot).map(|it| it.user.to_owned()).unwrap_or_default(),
             connected_ms: connection.connected_ms(clock.now.unix_ms, clock.run_time_ms),
-            has_started: connection.has_started(),
+            start: connection.config_use().map_or(Start::NotSeen, ConfigUse::start),
+            has_unknown_reads,
             former_service: former.cloned(),
             subscribes: subscribed().cloned().collect(),
             listens: listened().cloned().collect(),
-            copies: listened().filter(|it| scope.configs.contains(it)).filter_map(copy).collect(),
+            copies,
         };
         self.visits += ROW_VISITS + row.subscribes.len() + row.listens.len();
         self.page.connections.push(row);
     }
 
-    fn expect_listeners(&mut self, connection: &Connection, sdk: &str, clock: UnixTimeConverter) {
-        if !connection.is_naming && connection.lacks_config_requests() {
-            let connected_ms = connection.connected_ms(clock.now.unix_ms, clock.run_time_ms);
-            let age_ms = clock.now.unix_ms.saturating_sub(connected_ms);
-            let remaining_ms = relisten_ms(sdk).saturating_sub(age_ms);
-            self.page.relisten_ms = self.page.relisten_ms.max(remaining_ms);
+    fn find_copies(
+        &mut self,
+        home: &HomeState,
+        slot: u32,
+        connection: &Connection,
+    ) -> Vec<ConfigCopy> {
+        let Some(usage) = connection.config_use().filter(|it| !it.is_idle()) else {
+            return Vec::new();
+        };
+        self.visits += self.scope.configs.len();
+
+        let copy = |key: &ConfigKey| {
+            let first = usage.first_read(NameHash::new(key.name()));
+            let listener = home.listeners.subscriptions().listener_of(slot, key);
+            let latest = listener.map(|it| Fingerprint::new(it.md5));
+            first.or(latest).map(|_| ConfigCopy { key: key.clone(), first, latest })
+        };
+        self.scope.configs.iter().filter_map(copy).collect()
+    }
+
+    /// False for a connection that may still be about to listen. The page then says for how long.
+    fn has_unknown_reads(
+        &mut self,
+        home: &HomeState,
+        connection: &Connection,
+        profile: &ClientProfile,
+        clock: UnixTimeConverter,
+    ) -> bool {
+        let (scope, usage) = (self.scope, connection.config_use());
+        if usage.is_some_and(|it| !it.has_unknown_reads()) {
+            return false;
         }
+
+        // A client that shows no namespace may use any.
+        let mut listened = home.listeners.subscriptions().watched_keys(connection).peekable();
+        let is_in_scope = profile.tenant.is_empty() && listened.peek().is_none()
+            || scope.namespaces.contains(&*profile.tenant)
+            || listened.inspect(|_| self.visits += 1).any(|it| scope.has_config(it));
+        if !is_in_scope || !usage.is_none_or(ConfigUse::is_idle) {
+            return is_in_scope;
+        }
+
+        let age_ms = connection.age_ms(clock.run_time_ms);
+        let remaining_ms = relisten_ms(&profile.client_version).saturating_sub(age_ms);
+        self.page.relisten_ms = self.page.relisten_ms.max(remaining_ms);
+        remaining_ms == 0
     }
 
     fn add_long_poll(&mut self, home: &HomeState, slot: u32) {
@@ -193,7 +228,11 @@ impl<'a> PageBuilder<'a> {
             let all = home.listeners.polls().copies_at(slot);
             let copies =
                 all.filter(|(key, _)| self.scope.configs.contains(key)).map(|(key, md5)| {
-                    ConfigCopy { key: key.clone(), first: Fingerprint::new(md5), current: md5 }
+                    ConfigCopy {
+                        key: key.clone(),
+                        first: None,
+                        latest: Some(Fingerprint::new(md5)),
+                    }
                 });
             self.page.long_polls.push((address.to_owned(), configs, copies.collect()));
         }

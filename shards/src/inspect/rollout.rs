@@ -44,7 +44,7 @@ fn list_listeners(home: &HomeState, key: &ConfigKey, from: u32) -> RolloutReply 
             client: connection.client_id(),
             md5: record.client.md5,
             connected_ms,
-            is_resumed: !connection.has_started(),
+            is_resumed: !connection.config_use().is_some_and(|it| it.has_completed_start()),
             is_slow_sdk: profile.is_some_and(|it| it.reregisters_slowly()),
         })
     };

@@ -70,6 +70,10 @@ impl Module {
 }
 
 impl ClientProfile {
+    pub fn may_read_configs(&self) -> bool {
+        !self.module.is_naming() && self.module != Module::Lock
+    }
+
     /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
     pub fn reregisters_slowly(&self) -> bool {
         application::reregisters_slowly(&self.client_version)

@@ -1,7 +1,7 @@
 //! Why a connection or stream has ended, and what that means for its instances and locks.
 
 use crate::time::Lateness;
-use nacre_types::absence::{FAILOVER_MS, RECONNECT_MS};
+use nacre_types::absence::{FAILOVER_MS, RECONNECT_MS, SUSPENSION_MS};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Departure {
@@ -61,9 +61,19 @@ impl Departure {
         self == Self::Crashed(Symptom::Unresponsive)
     }
 
-    /// For how long the same process may be listening nowhere. No close rules that out, because a
-    /// network failure or a new list of servers also makes an SDK reconnect.
+    /// Whether the client has said that it shuts down. After any other end, its SDK may be trying
+    /// to reconnect.
+    pub fn is_announced(self) -> bool {
+        self == Self::Left
+    }
+
+    /// For how long the same process may be connected nowhere, apart from its SDK's pauses. No
+    /// close rules that out, because a new list of servers also makes an SDK reconnect.
     pub fn return_ms(self) -> u64 {
-        if self == Self::Lost(LossCause::Lateness) { FAILOVER_MS } else { RECONNECT_MS }
+        match self {
+            Self::Crashed(Symptom::Unresponsive) => SUSPENSION_MS,
+            Self::Lost(LossCause::Lateness) => FAILOVER_MS,
+            _ => RECONNECT_MS,
+        }
     }
 }

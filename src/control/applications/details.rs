@@ -2,8 +2,7 @@
 
 use super::dependencies::{callers, namespaces_of, used_service, used_services, with_links};
 use super::list::{JOB, Member, is_relevant, limit, load_view, name_source, unattributed};
-use super::restarts::{examined_services, load_history};
-use super::starts::{InstanceHistory, count_starts};
+use super::starts::count_starts;
 use super::status::Evidence;
 use crate::caller::Caller;
 use crate::context::Context;
@@ -37,14 +36,6 @@ struct Subject {
     name: String,
 }
 
-/// What must be read in addition to the survey of the application's namespace.
-struct Needs {
-    /// Its services, and the names that link to them.
-    called_names: BTreeSet<ResourceName>,
-    examined_services: BTreeSet<ResourceName>,
-    oldest_change_ms: u64,
-}
-
 /// Describes an application. Fails with "not found" if the caller may see none of its processes
 /// and outages.
 pub async fn describe(
@@ -57,22 +48,21 @@ pub async fn describe(
     let view = load_view(cx, caller, [namespace.clone()].into()).await?;
     let evidence = Box::pin(Evidence::load(cx, caller, view, namespace)).await?;
     let subject = Subject { evidence, tables: cx.tables.clone(), name };
-    let (needs, subject) =
-        jobs::run(JOB, move || subject.needs().map(|it| (it, subject))).await??;
+    let (called_names, subject) =
+        jobs::run(JOB, move || subject.called_names().map(|it| (it, subject))).await??;
 
-    let namespaces = namespaces_of(&needs.called_names);
+    let namespaces = namespaces_of(&called_names);
     let wider_view = match namespaces.len() {
         0 | 1 => None,
         _ => Some(load_view(cx, caller, namespaces).await?),
     };
-    let history = load_history(cx, needs.examined_services, needs.oldest_change_ms).await;
     let build = move || {
-        let mut application = subject.to_message(&history);
+        let mut application = subject.to_message();
         let view = wider_view.as_ref().unwrap_or(subject.view());
         let coverage = &mut application.coverage;
         coverage.truncated |= view.survey.coverage.truncated;
         coverage.add_silent(view.survey.coverage.silent.clone());
-        application.callers = limit(callers(view, &needs.called_names), coverage);
+        application.callers = limit(callers(view, &called_names), coverage);
         application
     };
     let mut application = jobs::run(JOB, build).await?;
@@ -145,7 +135,8 @@ impl Subject {
         self.tables.modify_time(config_name(self.view().config(config).parts()))
     }
 
-    fn needs(&self) -> Result<Needs, CallError> {
+    /// Its services, and the names that link to them.
+    fn called_names(&self) -> Result<BTreeSet<ResourceName>, CallError> {
         let members = self.members();
         if members.is_empty() && self.lost_services().next().is_none() {
             let text = format!(
@@ -157,32 +148,19 @@ impl Subject {
         }
 
         let services = BTreeSet::from_iter(members.iter().flat_map(|(_, it)| &it.registers));
-        let configs = BTreeSet::from_iter(members.iter().flat_map(|(_, it)| &it.listens));
-        let oldest_change_ms =
-            configs.into_iter().filter_map(|id| self.modify_time(*id)).fold(u64::MAX, u64::min);
-        Ok(Needs {
-            called_names: with_links(
-                &self.tables,
-                services.into_iter().map(|id| self.view().service(*id)).chain(self.lost_services()),
-            ),
-            examined_services: examined_services(
-                self.view(),
-                members.iter().map(|(it, _)| *it),
-                oldest_change_ms,
-            ),
-            oldest_change_ms,
-        })
+        let services = services.into_iter().map(|id| self.view().service(*id));
+        Ok(with_links(&self.tables, services.chain(self.lost_services())))
     }
 
     /// Leaves out the callers, edits and events, and the texts of the problems.
-    fn to_message(&self, history: &InstanceHistory) -> Application {
+    fn to_message(&self) -> Application {
         let (view, statuses) = (self.view(), &self.evidence.services);
         let members = self.members();
         let problems = self.evidence.problems_of(&self.name, &members);
         let (status, causes) = self.evidence.assess_application(&self.name, &members);
 
         let mut starts = BTreeMap::new();
-        let describe = |it| self.to_process(it, history, &problems, &mut starts);
+        let describe = |it| self.to_process(it, &problems, &mut starts);
         let mut processes = Vec::from_iter(members.iter().map(describe));
         processes.sort_by_key(|it| it.status);
         starts.retain(|id, _| is_relevant(view, &self.tables, *id));
@@ -237,7 +215,6 @@ impl Subject {
     fn to_process(
         &self,
         member: &Member<'_>,
-        history: &InstanceHistory,
         problems: &[&ClientProblem],
         starts: &mut BTreeMap<ConfigId, StartCounts>,
     ) -> ApplicationProcess {
@@ -255,9 +232,7 @@ impl Subject {
             let counts = starts.entry(config).or_default();
             let Some(since) = self.modify_time(config) else { continue };
             let fleet = &self.view().survey.fleet;
-            for (status, count) in
-                count_starts(fleet, process, &listeners, (history, since), &|_| true)
-            {
+            for (status, count) in count_starts(fleet, process, &listeners, since, &|_| true) {
                 counts.add(status, count);
                 by_time.push((std::cmp::Reverse(since), status));
             }

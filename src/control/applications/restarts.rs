@@ -1,68 +1,50 @@
-//! Which listeners of some configs have started since those changed, with their new content.
+//! Which processes have had the old content of some configs, and whether each is known to be gone.
+//!
+//! A process holds a config if it listens to it, or has read it. It is free of the old content if
+//! it has started since the change, with the new one. A holder without a connection is gone only
+//! once its SDK has had the time to return.
+
+#[cfg(test)]
+mod simulation;
 
 use super::contents::ExpectedContent;
-use super::departures;
 use super::list::{JOB, ROWS_MAX};
-use super::starts::{
-    InstanceHistory, LOOKBACK_MS, count_starts, examined_instances, status_by_instances,
-};
+use super::starts::count_starts;
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::processes::fleet::{Client, ConfigId};
+use crate::processes::fleet::{Client, ConfigId, HeldCopy};
 use crate::processes::grouping::Process;
 use crate::processes::survey::survey_copies;
 use crate::processes::view::View;
-use crate::timeline::queries::fetch_registrations;
 use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, StartStatus};
 use nacre_messages::verdict::Verdict;
 use nacre_node::jobs;
-use nacre_runtime::executor::run_blocking;
+use nacre_shards::absences::ExpectedReturns;
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::result::CallError;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Without a readable timeline, the history is empty and proves nothing.
-pub(super) async fn load_history(
-    cx: &Context,
-    services: BTreeSet<ResourceName>,
-    since: u64,
-) -> InstanceHistory {
-    match fetch_registrations(cx, services, since.saturating_sub(LOOKBACK_MS)).await {
-        Some((from, records)) => run_blocking(move || InstanceHistory::new(from, records)).await,
-        None => InstanceHistory::default(),
-    }
+/// The most names in [`RestartReport::reconnected`].
+const RECONNECTED_MAX: usize = 50;
+
+/// What the user knows, and nacre cannot.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Assumptions {
+    /// No process has read the configs that have no holder.
+    pub ignores_unused: bool,
+    /// No process has read the configs before a reconnect, unless it listens to them.
+    pub ignores_reconnected: bool,
 }
 
-/// The services whose history may matter, because a client has connected since that time.
-pub(super) fn examined_services<'a>(
-    view: &'a View,
-    processes: impl Iterator<Item = &'a Process>,
-    since: u64,
-) -> BTreeSet<ResourceName> {
-    let newer = processes
-        .filter(|it| view.clients(it).any(|it| it.connected_ms.is_none_or(|ms| ms >= since)));
-    newer
-        .flat_map(|it| examined_instances(&view.survey.fleet, it))
-        .map(|(service, _)| service.clone())
-        .collect()
-}
-
-/// What a config without listeners means for the verdict. Processes may have read it only once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UnusedConfigs {
-    Unknown,
-    Ignored,
-}
-
-/// Reports on the listeners of the configs, also through links. The caller must be permitted to
-/// read the configs; listeners that it may not see are only counted.
+/// Reports on the holders of the configs, also through links. The caller must be permitted to read
+/// the configs; processes that it may not see are only counted.
 pub async fn report(
     cx: &Context,
     caller: &dyn Caller,
     configs: Vec<ExpectedContent>,
     since: u64,
-    unused: UnusedConfigs,
+    assumptions: Assumptions,
 ) -> Result<RestartReport, CallError> {
     let mut expected = BTreeMap::new();
     for config in configs {
@@ -71,45 +53,12 @@ pub async fn report(
             expected.insert(ResourceName::new(namespace, group, data_id), config.clone());
         }
     }
-    let names = BTreeSet::from_iter(expected.keys().cloned());
-    let survey = Box::pin(survey_copies(cx, names.clone())).await?;
-    let relisten_ms = survey.relisten_ms;
+
+    let survey = Box::pin(survey_copies(cx, expected.keys().cloned().collect())).await?;
     let view = View::new(survey, &|it| caller.may_see_clients_of(it)).await;
-
-    // After the survey, so that a connection that closes during it is not missed.
-    let (returning_ms, silent) = departures::remaining_ms(cx, Vec::from_iter(names)).await?;
-
-    let select = move || {
-        let audience = Audience::new(view, &expected);
-        let listening =
-            audience.view.survey.processes.iter().filter(|it| audience.config_of(it).is_some());
-        (examined_services(&audience.view, listening, since), audience)
-    };
-    let (services, audience) = jobs::run(JOB, select).await?;
-
-    let history = load_history(cx, services, since).await;
-    let mut report = jobs::run(JOB, move || audience.to_report(&history, since)).await?;
-
-    report.coverage.add_silent(silent);
-    decide(&mut report, unused, returning_ms.max(relisten_ms));
-    Ok(report)
-}
-
-/// `returning_ms` is the time for which a listener that reconnects may still appear.
-fn decide(report: &mut RestartReport, unused: UnusedConfigs, returning_ms: u64) {
-    let is_complete = report.coverage.gaps().is_empty()
-        && (report.unused_configs.is_empty() || unused == UnusedConfigs::Ignored);
-    report.verdict = match report.counts {
-        StartCounts { not_started: 1.., .. } => Verdict::No,
-        StartCounts { started: 1.., unknown: 0, .. } if is_complete => Verdict::Yes,
-        _ => Verdict::Unknown,
-    };
-
-    if report.verdict == Verdict::Yes && returning_ms > 0 {
-        report.verdict = Verdict::Unknown;
-        report.coverage.reconnecting = true;
-        report.retry_after_ms = Some(returning_ms);
-    }
+    let now_ms = cx.now().unix_ms;
+    let build = move || Audience::new(view, &expected, since, assumptions).to_report(now_ms);
+    Ok(jobs::run(JOB, build).await?)
 }
 
 /// Some processes with one of their configs.
@@ -125,11 +74,18 @@ struct Audience {
     view: View,
     configs: BTreeMap<ConfigId, ExpectedContent>,
     unused_configs: Vec<String>,
+    since: u64,
+    assumptions: Assumptions,
 }
 
 impl Audience {
     /// `expected` has the changed config that each name serves.
-    fn new(view: View, expected: &BTreeMap<ResourceName, ExpectedContent>) -> Self {
+    fn new(
+        view: View,
+        expected: &BTreeMap<ResourceName, ExpectedContent>,
+        since: u64,
+        assumptions: Assumptions,
+    ) -> Self {
         let ids = 0..view.survey.fleet.configs.len();
         let configs = ids.filter_map(|id| Some((id, expected.get(view.config(id))?.clone())));
         let configs = BTreeMap::from_iter(configs);
@@ -140,59 +96,43 @@ impl Audience {
         }
         let names = unused.into_iter().map(|key| key.name());
         let labels = BTreeSet::from_iter(names.map(|it| format!("{}/{}", it.group, it.data_id)));
-        Self { view, configs, unused_configs: Vec::from_iter(labels) }
+        Self { view, configs, unused_configs: Vec::from_iter(labels), since, assumptions }
     }
 
-    /// One of the configs that the process listens to.
-    fn config_of(&self, process: &Process) -> Option<ConfigId> {
-        self.view
-            .clients(process)
-            .flat_map(|it| &it.listens)
-            .copied()
-            .find(|id| self.configs.contains_key(id))
+    fn returns(&self) -> ExpectedReturns {
+        let [holders, others] = self.view.survey.returns;
+        if self.assumptions.ignores_reconnected { holders } else { holders.merge(others) }
     }
 
-    /// Whether a listener is known to have started with the change, in all of its configs.
-    fn has_content(
-        &self,
-        process: &Process,
-        listener: &Client,
-        (history, since): (&InstanceHistory, u64),
-    ) -> bool {
-        let mut configs = listener.listens.iter().filter_map(|id| self.configs.get_key_value(id));
-        configs.all(|(id, expected)| {
-            // A reconnect hides what it has started with, unless nothing was written in between.
-            let has_first_copy = listener.has_started
-                || expected.modified_ms.filter(|ms| *ms > since).is_none_or(|ms| {
-                    let fleet = &self.view.survey.fleet;
-                    status_by_instances(fleet, process, history, ms) == StartStatus::Started
-                });
-            has_first_copy
-                && listener.copies.iter().any(|it| it.config == *id && expected.accepts(it))
-        })
+    /// Whether a client that looks started is known to have started, with the change.
+    fn has_content(&self, holder: &Client) -> bool {
+        let may_have_returned = self.returns().pause_ms > 0
+            && holder.is_start_ambiguous
+            && !self.assumptions.ignores_reconnected;
+        // Without a read, it may have taken a copy from its disk.
+        let has_read = |copy: &HeldCopy| copy.first.is_some() || copy.latest == Some(0);
+
+        !may_have_returned && holder.copies.iter().all(has_read) && !self.has_other_content(holder)
     }
 
-    fn has_other_content(&self, listener: &Client) -> bool {
-        let mut copies = listener.copies.iter();
-        copies.any(|copy| self.configs.get(&copy.config).is_some_and(|it| !it.accepts(copy)))
+    fn has_other_content(&self, holder: &Client) -> bool {
+        let mut copies = holder.copies.iter();
+        copies.any(|copy| self.configs.get(&copy.config).is_some_and(|it| it.differs_from(copy)))
     }
 
-    fn assess(&self, history: &InstanceHistory, since: u64) -> Vec<Assessment<'_>> {
+    fn assess(&self) -> Vec<Assessment<'_>> {
         let survey = &self.view.survey;
         let mut found = Vec::new();
         let mut applications = BTreeMap::new();
         let mut ambiguous_hosts = BTreeSet::new();
         for process in &survey.processes {
-            let Some(config) = self.config_of(process) else { continue };
-            let listeners = self
-                .view
-                .clients(process)
-                .filter(|it| it.listens.iter().any(|id| self.configs.contains_key(id)));
-            let listeners = Vec::from_iter(listeners);
-            let has_content = |it: &Client| self.has_content(process, it, (history, since));
-            let differs = listeners.iter().any(|it| self.has_other_content(it));
+            let holders =
+                Vec::from_iter(self.view.clients(process).filter(|it| !it.copies.is_empty()));
+            let Some(config) = holders.first().map(|it| it.copies[0].config) else { continue };
+            let differs = holders.iter().any(|it| self.has_other_content(it));
+            let has_content = |it: &Client| self.has_content(it);
             for (status, count) in
-                count_starts(&survey.fleet, process, &listeners, (history, since), &has_content)
+                count_starts(&survey.fleet, process, &holders, self.since, &has_content)
             {
                 let has_other_content = differs && status == StartStatus::Unknown;
                 found.push(Assessment { process, config, status, count, has_other_content });
@@ -204,19 +144,21 @@ impl Audience {
             }
         }
 
-        // A process of the same application that listens to nothing may have lost its connection.
+        // A process of the same application that uses no config may have lost its connection.
         for process in survey.processes.iter().filter(|it| !ambiguous_hosts.contains(&it.address)) {
-            let listening = self.view.clients(process).filter(|it| !it.listens.is_empty()).count();
-            if listening < process.count
+            let clients = || self.view.clients(process);
+            let using = clients().filter(|it| it.has_started || !it.listens.is_empty()).count();
+            if using < process.count
                 && let Some(name) = process.name()
-                && let Some((service, _)) = examined_instances(&survey.fleet, process).next()
-                && let Some(config) = applications.get(&(&service.namespace, &name.text))
+                && let Some(service) = clients().flat_map(Client::registers).next()
+                && let Some(config) =
+                    applications.get(&(&self.view.service(service).namespace, &name.text))
             {
                 found.push(Assessment {
                     process,
                     config: *config,
                     status: StartStatus::Unknown,
-                    count: process.count - listening,
+                    count: process.count - using,
                     has_other_content: false,
                 });
             }
@@ -224,13 +166,40 @@ impl Audience {
         found
     }
 
-    /// The verdict is left unknown.
-    fn to_report(&self, history: &InstanceHistory, since: u64) -> RestartReport {
+    /// The number of the other connections that may have read the configs, and their visible names.
+    fn reconnected(&self) -> (usize, Vec<String>) {
+        let (mut count, mut names) = (0, BTreeSet::new());
+        for process in &self.view.survey.processes {
+            let clients = self.view.clients(process);
+            for client in clients.filter(|it| it.has_unknown_reads && it.copies.is_empty()) {
+                count += 1;
+                let mut configs = client
+                    .listens
+                    .iter()
+                    .chain(self.configs.keys().filter(|_| client.listens.is_empty()));
+                if configs.any(|id| self.view.may_see_config(*id)) {
+                    names.insert(
+                        self.view.name(process).map_or(&*process.address, |(name, _)| name),
+                    );
+                }
+            }
+        }
+        (count, names.into_iter().take(RECONNECTED_MAX).map(str::to_owned).collect())
+    }
+
+    /// For how much longer a holder that has no connection may return. A proxy may have kept it out
+    /// until the oldest of the present holders got through.
+    fn returning_ms(&self, now_ms: u64) -> u64 {
+        let ExpectedReturns { wait_ms, pause_ms } = self.returns();
+        let holders = self.view.survey.fleet.clients.iter().filter(|it| !it.copies.is_empty());
+        let reachable_ms = holders.filter_map(|it| it.connected_ms).min().unwrap_or(now_ms);
+        wait_ms.max(pause_ms.saturating_sub(now_ms.saturating_sub(reachable_ms)))
+    }
+
+    fn to_report(&self, now_ms: u64) -> RestartReport {
         let mut counts = StartCounts::default();
         let mut visible = BTreeMap::<_, usize>::new();
-        for Assessment { process, config, status, count, has_other_content } in
-            self.assess(history, since)
-        {
+        for Assessment { process, config, status, count, has_other_content } in self.assess() {
             counts.add(status, count);
             if self.view.may_see_config(config) {
                 let application = self.view.name(process).map(|(name, _)| name);
@@ -239,9 +208,6 @@ impl Audience {
                 *visible.entry(key).or_default() += count;
             }
         }
-
-        let mut coverage = self.view.survey.coverage.clone();
-        coverage.reconnecting |= self.view.survey.node_started_ms > Some(since);
 
         let rows = visible.into_iter().take(ROWS_MAX).map(
             |((status, namespace, application, address, has_other_content), count)| ProcessStart {
@@ -253,16 +219,38 @@ impl Audience {
                 has_other_content,
             },
         );
-        RestartReport {
+        let (reconnected_count, reconnected) = self.reconnected();
+        let mut report = RestartReport {
             verdict: Verdict::Unknown,
             retry_after_ms: None,
-            since,
+            since: self.since,
             reverted_by: None,
             overwritten_configs: Vec::new(),
             counts,
             rows: rows.collect(),
             unused_configs: self.unused_configs.clone(),
-            coverage,
-        }
+            reconnected_count,
+            reconnected,
+            coverage: self.view.survey.coverage.clone(),
+        };
+        decide(&mut report, self.assumptions, self.returning_ms(now_ms));
+        report
+    }
+}
+
+fn decide(report: &mut RestartReport, assumptions: Assumptions, returning_ms: u64) {
+    let is_complete = report.coverage.gaps().is_empty()
+        && (report.unused_configs.is_empty() || assumptions.ignores_unused)
+        && (report.reconnected_count == 0 || assumptions.ignores_reconnected);
+    report.verdict = match report.counts {
+        StartCounts { not_started: 1.., .. } => Verdict::No,
+        StartCounts { started: 1.., unknown: 0, .. } if is_complete => Verdict::Yes,
+        _ => Verdict::Unknown,
+    };
+
+    if report.verdict == Verdict::Yes && returning_ms > 0 {
+        report.verdict = Verdict::Unknown;
+        report.coverage.reconnecting = true;
+        report.retry_after_ms = Some(returning_ms);
     }
 }

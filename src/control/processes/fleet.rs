@@ -3,7 +3,7 @@
 use ahash::{AHashMap, AHashSet};
 use nacre_messages::applications::InstanceState;
 use nacre_shards::application::reregisters_slowly;
-use nacre_shards::config::md5::to_hex_or_empty;
+use nacre_shards::config::config_use::Start;
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::is_ai_registry_name;
 use nacre_shards::key::{ConfigKey, ConnKey, ServiceKey};
@@ -60,6 +60,12 @@ pub struct Client {
     pub connected_ms: Option<u64>,
     /// Whether it had no configs when it connected.
     pub has_started: bool,
+    /// It reads so often that a reconnect would look like a start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_start_ambiguous: bool,
+    /// It may have read the configs that the query names without this node's knowledge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unknown_reads: bool,
     /// For each `host:port`, its services and whether it is available in them.
     pub instances: BTreeMap<String, Vec<(ServiceId, bool)>>,
     /// Why an address of `instances` is not available.
@@ -79,10 +85,10 @@ pub struct Client {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HeldCopy {
     pub config: ConfigId,
-    /// The fingerprint of its first content on this connection.
-    pub first: u16,
-    /// The MD5 of its latest content; empty if it has none.
-    pub md5: String,
+    /// The fingerprint of the first content that it has read on this connection.
+    pub first: Option<u32>,
+    /// That of its latest content, if it listens.
+    pub latest: Option<u32>,
 }
 
 impl Client {
@@ -154,10 +160,10 @@ impl FleetBuilder {
     }
 
     fn convert_copies(&mut self, copies: Vec<ConfigCopy>) -> Vec<HeldCopy> {
-        let convert = |ConfigCopy { key, first, current }| HeldCopy {
+        let convert = |ConfigCopy { key, first, latest }| HeldCopy {
             config: self.configs.intern(key.parts()),
-            first: first.0,
-            md5: to_hex_or_empty(current),
+            first: first.map(|it| it.0),
+            latest: latest.map(|it| it.0),
         };
         copies.into_iter().map(convert).collect()
     }
@@ -172,7 +178,9 @@ impl FleetBuilder {
             user: row.user,
             reported_name: row.reported_name,
             connected_ms: Some(row.connected_ms),
-            has_started: row.has_started,
+            has_started: row.start != Start::NotSeen,
+            is_start_ambiguous: row.start == Start::Ambiguous,
+            has_unknown_reads: row.has_unknown_reads,
             former_service: row.former_service.and_then(|it| self.service_id(&it)),
             subscribes: row.subscribes.iter().filter_map(|it| self.service_id(it)).collect(),
             listens: self.config_ids(&row.listens),

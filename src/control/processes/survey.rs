@@ -9,14 +9,15 @@ use nacre_messages::applications::ProcessCoverage;
 use nacre_node::memory;
 use nacre_node::reactor::scan;
 use nacre_node::telemetry::counter::Counter;
-use nacre_runtime::executor::run_blocking;
+use nacre_runtime::executor::{for_each, run_blocking};
+use nacre_shards::absences::ExpectedReturns;
 use nacre_shards::application::names_all_connections;
+use nacre_shards::config::config_use::NameHash;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ConfigKey;
 use nacre_shards::message::inspection::processes::{ProcessPage, Scope, Table};
 use nacre_shards::message::result::CallError;
 use nacre_types::ResourceName;
-use nacre_types::absence::FAILOVER_MS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -42,9 +43,9 @@ pub struct ProcessesQuery {
     /// Adds the clients that may give an application a name with this text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name_part: String,
-    /// Adds what the listeners of these configs have read.
+    /// Adds what the listeners and readers of these configs have.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub configs: BTreeSet<ResourceName>,
+    pub held_configs: BTreeSet<ResourceName>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,10 +53,10 @@ pub struct NodeProcesses {
     fleet: Fleet,
     is_truncated: bool,
     is_reconnecting: bool,
-    /// When the node has started, if its clients may not have returned yet.
-    started_ms: Option<u64>,
+    /// The waits and the pauses of [`Survey::returns`], if the query names configs and the node
+    /// remembers their readers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    relisten_ms: Option<u64>,
+    returns: Option<[[u64; 2]; 2]>,
 }
 
 #[derive(Debug, Default)]
@@ -63,10 +64,9 @@ pub struct Survey {
     pub fleet: Fleet,
     pub processes: Vec<Process>,
     pub coverage: ProcessCoverage,
-    /// The latest start of a node whose clients may not have returned yet.
-    pub node_started_ms: Option<u64>,
-    /// For how much longer a new connection may turn out to be a listener that has reconnected.
-    pub relisten_ms: u64,
+    /// The holders of the query's configs that may be between two connections, and the other such
+    /// clients that may have read them.
+    pub returns: [ExpectedReturns; 2],
 }
 
 impl NodeQuery for ProcessesQuery {
@@ -89,7 +89,7 @@ async fn survey_this_node(
     is_collector: bool,
 ) -> Result<(FleetBuilder, NodeProcesses), CallError> {
     let configs =
-        query.configs.iter().filter_map(|it| ConfigKey::new(config_name(it.parts())).ok());
+        query.held_configs.iter().filter_map(|it| ConfigKey::new(config_name(it.parts())).ok());
     let scope = Arc::new(Scope {
         namespaces: query.namespaces.clone(),
         hosts: query.hosts.clone(),
@@ -125,14 +125,20 @@ async fn survey_this_node(
         cx.metrics.inc(Counter::LimitApplicationSurvey);
     }
 
-    let now_ms = cx.now().unix_ms;
-    let uptime_ms = cx.epoch.elapsed_ms();
+    // After the scan, so that a connection that closes during it is not missed.
+    let relisten_ms = pages.iter().map(|it| it.relisten_ms).max().unwrap_or(0);
+    let [mut holders, others] = expected_returns(cx, &scope.configs).await;
+    holders.wait_ms = holders.wait_ms.max(relisten_ms);
     let node = NodeProcesses {
         fleet: Fleet::default(),
         is_truncated,
-        is_reconnecting: cx.tables.local().absences().expects_resubscriptions(uptime_ms),
-        started_ms: (uptime_ms < FAILOVER_MS).then(|| now_ms.saturating_sub(uptime_ms)),
-        relisten_ms: pages.iter().map(|it| it.relisten_ms).max().filter(|ms| *ms > 0),
+        is_reconnecting: cx
+            .tables
+            .local()
+            .absences()
+            .expects_resubscriptions(cx.epoch.elapsed_ms()),
+        returns: (!scope.configs.is_empty())
+            .then(|| [holders, others].map(|it| [it.wait_ms, it.pause_ms])),
     };
     let build = move || {
         let mut builder = FleetBuilder::default();
@@ -140,6 +146,25 @@ async fn survey_this_node(
         builder
     };
     Ok((run_blocking(build).await, node))
+}
+
+async fn expected_returns(cx: &Context, configs: &BTreeSet<ConfigKey>) -> [ExpectedReturns; 2] {
+    let now = cx.now();
+    let [mut holders, mut others] = [ExpectedReturns::default(); 2];
+    for_each(configs, |key| {
+        // The age of a deleted config is unknown.
+        let entries = cx.tables.candidate_configs(key.name());
+        let created = entries.iter().filter_map(|it| Some(it.formal.as_ref()?.created_ms));
+        let age_ms = now.unix_ms.saturating_sub(created.min().unwrap_or(0));
+
+        let absences = cx.tables.local().absences();
+        let name = key.name();
+        holders =
+            holders.merge(absences.expected_returns(NameHash::new(name), age_ms, now.tick_ms));
+        others = others.merge(absences.expected_unknown_returns(name.namespace, now.tick_ms));
+    })
+    .await;
+    [holders, others]
 }
 
 fn count_usages(page: &ProcessPage) -> usize {
@@ -151,23 +176,28 @@ fn count_usages(page: &ProcessPage) -> usize {
 pub(super) async fn run(cx: &Context, query: &ProcessesQuery) -> Result<Survey, CallError> {
     let (peers, local) =
         future::zip(gather_from_peers(cx, query), survey_this_node(cx, query, true)).await;
-    let (replies, silent) = peers.into_parts();
+    let (replies, mut silent) = peers.into_parts();
     let (mut builder, local) = local?;
+    let lacks_readers =
+        replies.iter().filter(|(_, it)| it.returns.is_none() && local.returns.is_some());
+    silent.extend(lacks_readers.map(|(node, _)| node.clone()));
 
     let merge = move || {
         let mut coverage = ProcessCoverage { silent, ..ProcessCoverage::default() };
-        let mut node_started_ms = None;
-        let mut relisten_ms = 0;
+        let mut returns = [ExpectedReturns::default(); 2];
         for node in replies.into_iter().map(|(_, it)| it).chain([local]) {
             coverage.truncated |= node.is_truncated;
             coverage.reconnecting |= node.is_reconnecting;
-            node_started_ms = node_started_ms.max(node.started_ms);
-            relisten_ms = relisten_ms.max(node.relisten_ms.unwrap_or(0));
+            for (all, [wait_ms, pause_ms]) in
+                returns.iter_mut().zip(node.returns.unwrap_or_default())
+            {
+                *all = all.merge(ExpectedReturns { wait_ms, pause_ms });
+            }
             builder.add_fleet(node.fleet);
         }
 
         let fleet = builder.finish();
-        Survey { processes: group(&fleet), fleet, coverage, node_started_ms, relisten_ms }
+        Survey { processes: group(&fleet), fleet, coverage, returns }
     };
     Ok(run_blocking(merge).await)
 }
@@ -180,13 +210,17 @@ pub async fn survey_namespaces(
     survey_with_hosts(cx, ProcessesQuery { namespaces, ..ProcessesQuery::default() }).await
 }
 
-/// Like [`survey_namespaces`] for those of `configs`, with what their listeners have read.
+/// Like [`survey_namespaces`] for those of `configs`, with what their clients have read.
 pub async fn survey_copies(
     cx: &Context,
     configs: BTreeSet<ResourceName>,
 ) -> Result<Survey, CallError> {
     let namespaces = configs.iter().map(|it| it.namespace.clone()).collect();
-    survey_with_hosts(cx, ProcessesQuery { namespaces, configs, ..Default::default() }).await
+    survey_with_hosts(
+        cx,
+        ProcessesQuery { namespaces, held_configs: configs, ..Default::default() },
+    )
+    .await
 }
 
 /// Returns the processes whose names may contain a text, and possibly others on their hosts.

@@ -57,6 +57,16 @@ impl View {
         }
     }
 
+    #[cfg(test)]
+    pub(crate) fn unrestricted(survey: Survey) -> Self {
+        let (services, configs) = (survey.fleet.services.len(), survey.fleet.configs.len());
+        Self {
+            survey,
+            visible_services: vec![true; services],
+            visible_configs: vec![true; configs],
+        }
+    }
+
     pub fn clients<'a>(&'a self, process: &'a Process) -> impl Iterator<Item = &'a Client> + Clone {
         process.clients.iter().map(|at| &self.survey.fleet.clients[*at])
     }

@@ -233,45 +233,6 @@ pub(crate) async fn fetch_actions(
     run_off_core(cx, move || page::merge(replies.take_records(), window)).await
 }
 
-/// Returns the registrations and removals of the services' instances, and the time from which
-/// none is missing. Returns `None` without services, or unless all nodes reply.
-pub(crate) async fn fetch_registrations(
-    cx: &Context,
-    services: BTreeSet<ResourceName>,
-    since: u64,
-) -> Option<(u64, Vec<Record>)> {
-    services.first()?;
-    let namespaces = BTreeSet::from_iter(services.iter().map(|it| it.namespace.clone()));
-    let filter = Filter {
-        since,
-        until: u64::MAX,
-        kinds: KindSet::of(&[Kind::Registered, Kind::Removed, Kind::Gap]),
-        namespaces: Vec::from_iter(namespaces),
-        names: Vec::from_iter(services),
-        ..Filter::default()
-    };
-
-    let window = Window::all(false);
-    let replies =
-        Replies::fetch(cx, &Reader::administrator(), filter.clone(), Output::Records(window)).await;
-    let mut replies =
-        replies.ok().filter(|it| it.silent.is_empty() && it.clock_offsets.is_empty())?;
-
-    let mut complete_since = replies.recorded_since;
-    let mut all = replies.lost_timelines(cx, &filter, window);
-    for (_, records) in replies.take_records() {
-        if let Some(oldest) = records.get(WINDOW_RECORDS - 1) {
-            complete_since = complete_since.max(oldest.time);
-        }
-        all.extend(records);
-    }
-    for gap in all.extract_if(.., |it| it.kind == Kind::Gap) {
-        complete_since =
-            complete_since.max(gap.time.saturating_add(gap.details.duration_ms.unwrap_or(0)));
-    }
-    Some((complete_since, all))
-}
-
 fn divide(period: &Range<u64>, count: u64) -> Result<Buckets, CallError> {
     match u16::try_from(count) {
         Ok(count @ 1..=BUCKETS_MAX) => Ok(Buckets::new(period.start, period.end, count)),

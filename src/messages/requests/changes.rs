@@ -89,6 +89,7 @@ requests! {
     GetChangeRestarts() -> RestartReport: Get "/v3/console/cs/change/restarts" {
         change: ChangeParams,
         ignore_unused: bool,
+        ignore_reconnected: bool,
     }
 
     PreviewRollback() -> RollbackPlan:

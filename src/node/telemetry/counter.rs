@@ -113,6 +113,7 @@ entries! {
         LimitFuzzyMatches ["limit" = "fuzzy_matches"],
         LimitListeners ["limit" = "listeners_per_connection"] = configs.listeners_rejected,
         LimitNotificationRepeats ["limit" = "notification_repeats"] = configs.repeats_exhausted,
+        LimitFirstReads ["limit" = "first_reads"] = configs.reads_forgotten,
         LimitUnverifiedConfigs ["limit" = "unverified_configs"] = configs.verify_overflows,
         LimitConfigPatterns ["limit" = "config_fuzzy_patterns"] = configs.patterns_rejected,
         LimitConfigMatches ["limit" = "config_fuzzy_matches"] = configs.match_overflows,

@@ -74,13 +74,16 @@ pub enum ChangeCommand {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Args)]
 pub struct RestartArgs {
-    /// Exit with 1 until every process that listens to its configs has started since the change
+    /// Exit with 1 until every process that uses its configs has started since the change
     #[arg(long)]
     pub require_restart: bool,
-    /// Assume that no process has read those of its configs that have no listener. At least one
-    /// must have a listener
+    /// Assume that no process uses those of its configs that have no listener or reader. At least
+    /// one must have some
     #[arg(long, requires = "require_restart")]
     pub ignore_unused: bool,
+    /// Assume that no process has read its configs before a reconnect, unless it listens to them
+    #[arg(long, requires = "require_restart")]
+    pub ignore_reconnected: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]

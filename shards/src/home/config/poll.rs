@@ -10,6 +10,7 @@ mod receipts;
 pub mod respond;
 
 use crate::budget::usage::{Amount, Ledger};
+use crate::config::config_use::NameHash;
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::interest::CoreInterest;
@@ -184,15 +185,27 @@ impl PollTable {
         config
     }
 
-    /// Removes a long poll and returns the ticket that identifies its HTTP call.
-    fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
+    /// Removes a long poll and returns the ticket that identifies its HTTP call. `completed_ms` is
+    /// the time of its response, if it gets one.
+    fn remove_poll(
+        &mut self,
+        poll: u32,
+        completed_ms: Option<u64>,
+        tables: &Tables,
+    ) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
         let mut next = held.first_entry;
         while let Some(link) = self.entries.remove(next) {
             next = link.next;
             let polled = &mut self.configs[link.config];
-            let event = match is_completed {
+            if let Some(tick_ms) = completed_ms {
+                tables
+                    .local()
+                    .absences()
+                    .record_poll_gap(NameHash::new(polled.key.name()), tick_ms);
+            }
+            let event = match completed_ms.is_some() {
                 true => PollEvent::Completed {
                     was_current: link.was_current,
                     arrived_ms: held.arrived_ms,
@@ -224,7 +237,7 @@ impl PollTable {
     pub(crate) fn cancel(&mut self, ticket: u32, tables: &Tables) {
         let is_match = |at| self.held[at].ticket == ticket;
         if let Some(poll) = self.by_ticket.find(&ticket, is_match) {
-            self.remove_poll(poll, false, tables);
+            self.remove_poll(poll, None, tables);
         }
     }
 

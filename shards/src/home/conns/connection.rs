@@ -1,10 +1,10 @@
 //! The record of one client connection, on the core that accepted it.
 
 use crate::config::change::selection::ClientId;
+use crate::config::config_use::ConfigUse;
 use crate::containers::slab::END;
 use crate::home::conns::departure::LastUse;
 use crate::home::conns::published::PublishedServices;
-use crate::home::conns::start::StartEvidence;
 use crate::home::fuzzy::delivery::ConnWatches;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::time::expand_past;
@@ -94,7 +94,7 @@ pub struct ConnectionResources {
     pub published: PublishedServices,
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
-    pub start: StartEvidence,
+    pub config_use: ConfigUse,
     /// When the client last deregistered an instance, in wrapping milliseconds.
     pub deregistered_ms: Option<NonZeroU32>,
     /// The main one of the services that it has deregistered since its last registration.
@@ -107,21 +107,20 @@ pub struct ConnectionResources {
 }
 
 impl Connection {
-    /// Whether its process has started with this connection, as far as its config requests show.
-    pub fn has_started(&self) -> bool {
-        self.resources.as_ref().is_some_and(|it| it.start == StartEvidence::Started)
+    /// `None` if it has not used a config, or anything else.
+    pub fn config_use(&self) -> Option<&ConfigUse> {
+        self.resources.as_ref().map(|it| &it.config_use)
     }
 
-    /// Whether it has neither read a config nor listened to one.
-    pub fn lacks_config_requests(&self) -> bool {
-        self.resources.as_ref().is_none_or(|it| it.start == StartEvidence::None)
+    /// Wraps around after 49 days.
+    pub fn age_ms(&self, run_time_ms: u64) -> u64 {
+        (run_time_ms as u32).wrapping_sub(self.accepted_ms).into()
     }
 
     /// The Unix time of its creation. The time in its ID runs ahead while many clients connect, and
     /// its age omits the pauses of the node and wraps around, so the earlier result is taken.
     pub fn connected_ms(&self, unix_ms: u64, run_time_ms: u64) -> u64 {
-        let age_ms = (run_time_ms as u32).wrapping_sub(self.accepted_ms);
-        self.id_ms.min(unix_ms.saturating_sub(age_ms.into()))
+        self.id_ms.min(unix_ms.saturating_sub(self.age_ms(run_time_ms)))
     }
 
     pub fn last_active_ms(&self, run_time_ms: u64) -> u64 {

@@ -139,7 +139,7 @@ impl Subscriptions<Configs> {
             let listener = &mut self.records[index];
             // After a notification, an SDK listens again with the same MD5, which stays verified.
             is_verified |= listener.flags & UNVERIFIED == 0 && listener.client.md5 == client.md5;
-            listener.client.set_blank_tenant(client.blank_tenant());
+            listener.client.blank_tenant = client.blank_tenant;
             listener.mark_up_to_date(client.md5);
             if listener.stage == Stage::Withheld {
                 // This listen request was authorized, so the user's permission has been restored.

@@ -9,7 +9,6 @@
 //! 1 s, 2 s, 4 s and 8 s, until the client queries or listens again.
 
 use crate::auth::resource::{Resource, for_config};
-use crate::config::fingerprint::Fingerprint;
 use crate::config::function_mode::Module;
 use crate::config::md5::Md5;
 use crate::containers::slab::Slab;
@@ -38,63 +37,16 @@ pub struct Listener {
     pub md5: Option<Md5>,
     /// Number of consecutive notifications without an ack.
     tries: u8,
-    /// From the lowest bit: [`Self::unconfirmed`], [`Self::blank_tenant`] and [`Self::first_copy`].
-    /// They share two bytes, so that a subscription fits a cache line.
-    packed: u16,
+    /// 0 if the client has queried or listened since the last notification, else 1 plus the number
+    /// of repeats. New changes do not count, so a burst of them cannot use up the repeat limit.
+    unconfirmed: u8,
+    /// True if the client's listen request had no tenant, so its notifications must omit it too.
+    pub(super) blank_tenant: bool,
 }
-
-const UNCONFIRMED_MASK: u16 = 0b0111;
-const BLANK_TENANT_MASK: u16 = 0b1000;
-const FIRST_COPY_SHIFT: u32 = u16::BITS - Fingerprint::BITS;
-
-const _: () = assert!((NOTIFICATION_REPEATS_MAX as u16) < UNCONFIRMED_MASK);
 
 impl Listener {
     pub fn new(md5: Option<Md5>, blank_tenant: bool) -> Self {
-        let mut listener = Self { md5: None, tries: 0, packed: 0 };
-        listener.set_blank_tenant(blank_tenant);
-        listener.set_copy(md5);
-        listener
-    }
-
-    /// 0 if the client has queried or listened since the last notification, else 1 plus the number
-    /// of repeats. New changes do not count, so a burst of them cannot use up the repeat limit.
-    fn unconfirmed(&self) -> u8 {
-        (self.packed & UNCONFIRMED_MASK) as u8
-    }
-
-    fn set_unconfirmed(&mut self, count: u8) {
-        self.packed = self.packed & !UNCONFIRMED_MASK | u16::from(count).min(UNCONFIRMED_MASK);
-    }
-
-    /// True if the client's listen request had no tenant, so its notifications must omit it too.
-    pub(super) fn blank_tenant(&self) -> bool {
-        self.packed & BLANK_TENANT_MASK != 0
-    }
-
-    pub(super) fn set_blank_tenant(&mut self, is_blank: bool) {
-        self.packed =
-            self.packed & !BLANK_TENANT_MASK | if is_blank { BLANK_TENANT_MASK } else { 0 };
-    }
-
-    /// The first content that the client has had on this connection.
-    pub fn first_copy(&self) -> Fingerprint {
-        Fingerprint(self.packed >> FIRST_COPY_SHIFT)
-    }
-
-    /// Takes the client's copy for its first one, unless there was an earlier one.
-    pub(crate) fn confirm_copy(&mut self) {
-        if self.first_copy() == Fingerprint::UNKNOWN {
-            self.packed |= Fingerprint::new(self.md5).0 << FIRST_COPY_SHIFT;
-        }
-    }
-
-    /// A client without an MD5 may only not have read the config yet.
-    fn set_copy(&mut self, md5: Option<Md5>) {
-        self.md5 = md5;
-        if md5.is_some() {
-            self.confirm_copy();
-        }
+        Self { md5, tries: 0, unconfirmed: 0, blank_tenant }
     }
 }
 
@@ -102,8 +54,8 @@ impl Subscription<Configs> {
     /// Records that the client has queried or listened, and so has seen every change so far. An
     /// acknowledged notification is no longer repeated, but an unacknowledged one is still retried.
     pub(super) fn mark_up_to_date(&mut self, md5: Option<Md5>) {
-        self.client.set_copy(md5);
-        self.client.set_unconfirmed(0);
+        self.client.md5 = md5;
+        self.client.unconfirmed = 0;
         if self.client.tries == 0 {
             self.must_push = false;
             if self.stage == Stage::Delayed {
@@ -151,29 +103,29 @@ impl PushModule for Configs {
     /// Only the first unconfirmed notification counts against the limit on in-flight pushes: one
     /// query confirms them all. Otherwise listeners that never query would exhaust the limit.
     fn counts_against_push_window(listener: &Listener) -> bool {
-        listener.unconfirmed() == 0
+        listener.unconfirmed == 0
     }
 
     fn ignores_changes(listener: &Subscription<Self>) -> bool {
-        listener.client.unconfirmed() > NOTIFICATION_REPEATS_MAX
+        listener.client.unconfirmed > NOTIFICATION_REPEATS_MAX
     }
 
     fn record_push(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, _: Quirks) -> bool {
         let latest = all.topic_of(index).revision;
         let listener = &mut all.records[index];
-        let unconfirmed = listener.client.unconfirmed();
+        let unconfirmed = listener.client.unconfirmed;
         if listener.revision == latest && listener.client.tries == 0 && unconfirmed > 0 {
-            listener.client.set_unconfirmed(unconfirmed + 1);
+            listener.client.unconfirmed = unconfirmed + 1;
             cx.env.counters.configs.repeated += 1;
         } else {
-            listener.client.set_unconfirmed(unconfirmed.max(1));
+            listener.client.unconfirmed = unconfirmed.max(1);
         }
         false
     }
 
     fn encode(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
         let key = &all.topic_of(index).key;
-        let has_tenant = !all.records[index].client.blank_tenant();
+        let has_tenant = !all.records[index].client.blank_tenant;
         response::config::change_notify_push(id::for_listener(number, index), key, has_tenant)
     }
 
@@ -188,7 +140,7 @@ impl PushModule for Configs {
         let is_behind = all.needs_push(index);
         let listener = &mut all.records[index];
         listener.client.tries = 0;
-        match listener.client.unconfirmed().checked_sub(1) {
+        match listener.client.unconfirmed.checked_sub(1) {
             Some(repeats) if !is_behind && repeats < NOTIFICATION_REPEATS_MAX => {
                 listener.must_push = true;
                 all.delay_push(cx, index, NOTIFICATION_REPEAT_MS << repeats, now_ms);

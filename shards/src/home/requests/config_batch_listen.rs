@@ -76,7 +76,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         }
         if let Some(resources) = home.cx.conns.resources_mut(waiter) {
             resources.listen_tag = tag.map(Into::into);
-            resources.start.record_listen(|| {
+            resources.config_use.record_listen(|| {
                 !differences.is_empty()
                     && contexts.iter().all(|it| it.md5.as_deref().is_none_or(str::is_empty))
             });

@@ -20,6 +20,7 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
+        home.cx.conns.record_config_request(call.waiter.conn, turn.run_time_ms);
         let ip = home.cx.conns.client_ip(call.waiter);
         let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
         let (tables, rules) = (&home.cx.env.tables, &home.cx.env.settings.config);

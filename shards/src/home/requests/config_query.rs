@@ -4,6 +4,7 @@ use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config_permission;
 use crate::auth::resource::{Action, Resource, for_config_name};
 use crate::config::change::observation::SignalKind;
+use crate::config::config_use::NameHash;
 use crate::config::entry::Entry;
 use crate::config::gray::{Labels, RuleKind};
 use crate::config::table::linked::ServedConfig;
@@ -24,9 +25,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let connection = home.cx.conns.get_mut(call.waiter.conn);
-        let is_starting =
-            connection.is_some_and(|it| it.resources.get_or_insert_default().start.record_read());
+        let is_starting = home.cx.conns.record_config_request(call.waiter.conn, turn.run_time_ms);
 
         let waiter = call.waiter;
         let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
@@ -63,6 +62,12 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             home.cx.record_problem(slot, Kind::MissingConfig, resource, turn.now.unix_ms);
         }
         let is_sent = home.cx.respond_if_fits(waiter, body, || for_config_name(op.name), turn);
+        if is_sent && let Some(connection) = home.cx.conns.get_mut(waiter.conn) {
+            let age_ms = connection.age_ms(turn.run_time_ms);
+            let usage = &mut connection.resources.get_or_insert_default().config_use;
+            let is_remembered = usage.record_read(NameHash::new(op.name), md5, age_ms);
+            home.cx.env.counters.configs.reads_forgotten += u64::from(!is_remembered);
+        }
         if listens && is_sent {
             let key = ServedConfig::requested_key(config.as_ref(), op.name);
             home.listeners.subscriptions_mut().record_queried_md5(waiter.conn, &key, md5);

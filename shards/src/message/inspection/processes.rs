@@ -3,8 +3,8 @@
 use super::clients::Address;
 use super::rollout::Publisher;
 use crate::config::change::selection::ClientId;
+use crate::config::config_use::Start;
 use crate::config::fingerprint::Fingerprint;
-use crate::config::md5::Md5;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -55,13 +55,14 @@ pub struct ProcessPage {
     pub next: Option<(u32, u32)>,
 }
 
-/// What a listener has read of one of [`Scope::configs`].
+/// What a listener or a reader has of one of [`Scope::configs`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigCopy {
     pub key: ConfigKey,
-    /// Its first content on this connection, or in this poll.
-    pub first: Fingerprint,
-    pub current: Option<Md5>,
+    /// The first content that it has read on this connection, if any.
+    pub first: Option<Fingerprint>,
+    /// Its latest content, if it listens.
+    pub latest: Option<Fingerprint>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -75,7 +76,9 @@ pub struct ConnectionUsage {
     pub user: String,
     /// In Unix milliseconds.
     pub connected_ms: u64,
-    pub has_started: bool,
+    pub start: Start,
+    /// It may have read one of [`Scope::configs`] without this node's knowledge.
+    pub has_unknown_reads: bool,
     /// The service that it has deregistered, if it has registered none since.
     pub former_service: Option<ServiceKey>,
     pub subscribes: Vec<ServiceKey>,

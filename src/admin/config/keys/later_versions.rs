@@ -52,7 +52,7 @@ pub fn examine(
         accepted.extend(linked.and_then(|it| Some(Some(it.formal.as_ref()?.md5))));
     }
     let key = ConfigKey::new(name)?;
-    Ok((ExpectedContent { key, accepted, modified_ms: formal.map(|it| it.modified_ms) }, state))
+    Ok((ExpectedContent { key, accepted }, state))
 }
 
 fn keeps_item(

@@ -2207,6 +2207,10 @@ export interface ItemRequest {
   schema?: string | null;
   type?: string | null;
   use?: string | null;
+  /**
+   * Stores the content of a `cipher-` config as it is, as for a copy of a plain one.
+   */
+  verbatim?: boolean | null;
 }
 export interface DrainDelivery {
   acknowledged: number;
@@ -3717,7 +3721,7 @@ export interface RelatedChanges {
   uncertain: TimelineEvent[];
 }
 /**
- * Which listeners of a config, or of the configs of a change, have started since it changed.
+ * Which listeners and readers of a config, or of the configs of a change, have started since it changed.
  */
 export interface RestartReport {
   /**
@@ -3730,7 +3734,16 @@ export interface RestartReport {
    */
   overwrittenConfigs: string[];
   /**
-   * Set if the verdict is unknown only because a listener may be reconnecting: the time after
+   * The first of their applications that the user may see.
+   */
+  reconnected: string[];
+  /**
+   * The other connections of the namespace that have reconnected, so that it is unknown what
+   * their processes have read.
+   */
+  reconnectedCount: number;
+  /**
+   * Set if the verdict is unknown only because a process may be reconnecting: the time after
    * which it has either returned or stopped.
    */
   retryAfterMs: number | null;
@@ -3744,11 +3757,11 @@ export interface RestartReport {
   rows: ProcessStart[];
   since: number;
   /**
-   * The configs that have no listener, as `GROUP/DATA_ID`.
+   * The configs that have no listener and no reader, as `GROUP/DATA_ID`.
    */
   unusedConfigs: string[];
   /**
-   * Whether all have, with that content. It is unknown if one of the configs has no listener.
+   * Whether all have, with that content. It is unknown if one of the configs has neither.
    */
   verdict: Verdict;
 }

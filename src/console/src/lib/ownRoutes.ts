@@ -262,6 +262,7 @@ export interface OwnRoutes {
       namespaceId?: string | null;
       id: number | string;
       ignoreUnused?: boolean | null;
+      ignoreReconnected?: boolean | null;
     };
     response: messages.RestartReport;
   };

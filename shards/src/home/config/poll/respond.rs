@@ -211,7 +211,7 @@ impl PollTable {
         tables: &Tables,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(ticket) = self.remove_poll(poll, true, tables) {
+        if let Some(ticket) = self.remove_poll(poll, Some(turn.now.tick_ms), tables) {
             turn.reply(ticket, CallResult::Changed(changed));
         }
     }

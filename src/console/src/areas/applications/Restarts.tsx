@@ -21,7 +21,7 @@ const columns: Column<ProcessStart>[] = [
   { header: t.sinceChange, cell: ({ status }) => <StartBadge status={status} /> },
 ];
 
-/** Which listeners of a config, or of a completed change, have started since it was published. */
+/** Which clients of a config, or of a completed change, have started since it was published. */
 export function Restarts({ of }: { of: ResourceKey | { namespaceId: string; id: number } }) {
   const [isOpen, setOpen] = useState(false);
   const query = useQuery(
@@ -45,7 +45,15 @@ export function Restarts({ of }: { of: ResourceKey | { namespaceId: string; id: 
       }
     >
       <Async query={query}>
-        {({ counts, rows, unusedConfigs, overwrittenConfigs, coverage }) => (
+        {({
+          counts,
+          rows,
+          unusedConfigs,
+          overwrittenConfigs,
+          reconnected,
+          reconnectedCount,
+          coverage,
+        }) => (
           <>
             {overwrittenConfigs.length > 0 && (
               <Alert tone="warning">{t.overwritten(overwrittenConfigs)}</Alert>
@@ -54,6 +62,9 @@ export function Restarts({ of }: { of: ResourceKey | { namespaceId: string; id: 
             <p class="muted small">
               {t.restartsHint} {unusedConfigs.length > 0 && t.unused(unusedConfigs)}
             </p>
+            {reconnectedCount > 0 && (
+              <p class="muted small">{t.reconnected(reconnectedCount, reconnected)}</p>
+            )}
             <Gaps coverage={coverage} />
             {isOpen && <Rows label={t.restarts} columns={columns} rows={rows} />}
           </>

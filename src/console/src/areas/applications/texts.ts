@@ -34,7 +34,7 @@ export const t = defineTexts(
     sinceChange: "Since the publish",
     restarts: "Restarts since the publish",
     restartsHint:
-      "A process that reads a value only at startup keeps the old one until it restarts. Only listeners are known.",
+      "A process that reads a value only at startup keeps the old one until it restarts. Reads over HTTP are not known.",
     ambiguous: "Cannot be told apart",
     truncated: "The clients exceed a limit, so some are omitted.",
     reconnecting: "Clients may be reconnecting, so some may be missing.",
@@ -65,6 +65,8 @@ export const t = defineTexts(
     moreHosts: (count: number) => `There are ${n(count)} more such cases.`,
     overwritten: (names: string[]) =>
       `A later write has replaced this change in ${names.join(", ")}.`,
+    reconnected: (count: number, names: string[]) =>
+      `Other clients that have reconnected, so their earlier reads are unknown: ${n(count)} (${names.join(", ")})`,
     unused: (names: string[]) => `No listener, so the readers are unknown: ${names.join(", ")}`,
   },
   {
@@ -98,7 +100,8 @@ export const t = defineTexts(
     listProcesses: "列出进程",
     sinceChange: "自发布以来",
     restarts: "发布后的进程重启情况",
-    restartsHint: "只在启动时读取配置的进程，重启前仍使用旧值。这里只包含监听者。",
+    restartsHint:
+      "只在启动时读取配置的进程，重启前仍使用旧值。这里不包含通过 HTTP 读取配置的进程。",
     ambiguous: "无法区分",
     truncated: "客户端数量超过上限，部分未显示。",
     reconnecting: "客户端可能正在重连，部分可能未显示。",
@@ -128,6 +131,8 @@ export const t = defineTexts(
       `无法区分 ${address} 上的进程：${n(count)} 个连接可能属于 ${names.join(" 或 ") || "其中任何一个"}。`,
     moreHosts: (count) => `另有 ${n(count)} 处类似情况。`,
     overwritten: (names) => `以下配置中的本次变更已被之后的写入覆盖：${names.join("、")}`,
+    reconnected: (count, names) =>
+      `另有 ${n(count)} 个客户端发生过重连，无法得知其此前读取过的配置（${names.join("、")}）`,
     unused: (names) => `没有监听者，因此读取方未知：${names.join("、")}`,
   },
 );
