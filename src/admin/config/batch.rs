@@ -148,23 +148,32 @@ async fn submit_batch(api: &Api, input: &Input<'_>, request: ApplyBatch) -> Hand
         stored_bytes: request.earlier_bytes.unwrap_or(0).min(EARLIER_BYTES_MAX) as i64,
         ..Amount::default()
     };
-    let mut batch = ConfigBatchRequest {
+    let batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: request.source.clone().unwrap_or_default(),
         apply: apply.map(parse_apply).transpose()?,
         dry_run: dry_run.then_some(earlier),
         items: items.into_iter().map(|item| parse_item(item, namespace)).collect(),
     };
+    send_batch(api, input, batch).await?;
+    Ok(success_response(input.version))
+}
+
+/// The caller has checked the permissions.
+pub(super) async fn send_batch(
+    api: &Api,
+    input: &Input<'_>,
+    mut batch: ConfigBatchRequest,
+) -> Result<(), CallError> {
     api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;
     let call = config::Call::Batch { batch: Box::new(batch), source: write_source(input) };
     match api.call_shard(Call::Config(call)).await? {
-        CallResult::Done => {}
+        CallResult::Done => Ok(()),
         reply => check_committed(reply).map_err(|error| match error.code {
             Code::ResourceConflict => CallError { reason: ErrorKind::Conflict, ..error },
             _ => error,
-        })?,
+        }),
     }
-    Ok(success_response(input.version))
 }
 
 async fn authorize_config_write(

@@ -1,5 +1,7 @@
 //! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
 
+mod dry_run;
+
 use super::history::query_state;
 use super::republish::reserve_republish_memory;
 use crate::archive::{
@@ -270,7 +272,8 @@ async fn read_archive(
     Ok((UnpackedArchive { items, unrecognized }, permit))
 }
 
-/// Lists an archive's configs, with the new version of those that exist. Writes nothing.
+/// Lists an archive's configs, with the new version of those that exist. With a policy, it fails
+/// if the import would have a write rejected. Writes nothing.
 pub async fn preview_import(
     api: &Api,
     input: &Input<'_>,
@@ -278,6 +281,15 @@ pub async fn preview_import(
 ) -> HandlerResult<Encoded<ArchivePreview>> {
     let target = request.namespace.as_deref().map_or(request.target.id(), str::trim);
     let (archive, _permit) = read_archive(api, input, target).await?;
+    for Item { data_id, group, .. } in &archive.items {
+        nacre_runtime::executor::yield_if_slice_ended().await;
+        authorize(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
+    }
+    if request.policy.is_some() {
+        let policy = ConflictPolicy::from_input(input)?;
+        dry_run::check_import(api, input, target, &archive.items, policy).await?;
+    }
+
     let mut rows = Vec::new();
     let mut shown = 0;
 
@@ -285,7 +297,6 @@ pub async fn preview_import(
     {
         nacre_runtime::executor::yield_if_slice_ended().await;
         let name = ConfigName { data_id: &data_id, group: &group, namespace: target };
-        authorize(api, input, Action::Write, name)?;
         let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
         let current = entry.as_ref().and_then(|entry| entry.formal.as_ref());
 
@@ -335,7 +346,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
     let items = items.into_iter().map(|item| {
         let cas_md5 = md5s.next().filter(|md5| *md5 != "-").map(str::to_owned);
-        Ok((item, PublishOptions { data_key: None, cas_md5, cloned_details: None }))
+        Ok((item, PublishOptions { cas_md5, ..PublishOptions::default() }))
     });
     let mut report = publish_configs(api, input, target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
@@ -388,6 +399,8 @@ struct PublishOptions {
     cas_md5: Option<String>,
     /// The details of the source of a clone; `None` for an import.
     cloned_details: Option<PackedDetails>,
+    /// The content is plain text that a client without the plugin has stored under a `cipher-` name.
+    is_verbatim: bool,
 }
 
 impl PublishOptions {
@@ -478,6 +491,8 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
             data_key,
             cas_md5: cas_md5.clone(),
             cloned_details: Some(PackedDetails::new(&formal.details())),
+            is_verbatim: stored_key.is_empty()
+                && [name.data_id, data_id].into_iter().all(encryption::uses_encryption),
         };
         Ok((copy, options))
     });
@@ -701,7 +716,9 @@ async fn publish_item(
         request.addition.0.push(("src_user".into(), user.to_owned().into()));
     }
 
-    api.info.plugins.prepare(&api.tables, &mut request).await?;
+    if !options.is_verbatim {
+        api.info.plugins.prepare(&api.tables, &mut request).await?;
+    }
     let call = ConfigCall::Publish { request: Box::new(request), source: bulk_write_source(input) };
     check_committed(api.call_shard(Call::Config(call)).await?)
 }

@@ -54,6 +54,8 @@ requests! {
         /// Overrides `namespaceId`, as in Nacos' import.
         namespace: Option<String>,
         target: NamespaceParam,
+        /// With the policy of the import, the server also checks its writes.
+        policy: Option<String>,
     }
 
     /// Searches services, instances and configs.

@@ -715,6 +715,7 @@ export interface OwnRoutes {
       file?: Blob | null;
       namespace?: string | null;
       namespaceId?: string | null;
+      policy?: string | null;
     };
     response: messages.ArchivePreview;
   };

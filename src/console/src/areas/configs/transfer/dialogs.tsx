@@ -91,12 +91,13 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
   }
 
   async function submit() {
-    if (policy !== "OVERWRITE") return run();
+    // The preview fails if the server would reject a configuration, so that none is written.
     const items = (await api.post(
       "console/nacre/preview/import",
-      upload,
+      { ...upload, policy },
       OPTIONS,
     )) as ArchiveItem[];
+    if (policy !== "OVERWRITE") return run();
     const found = await loadImportOverwrites(namespace, items);
     if (!found.some(({ exists }) => exists)) return run(found);
     setOverwrites(found);
