@@ -1,9 +1,9 @@
 //! Reads one namespace from a backup, for `nacre import`.
 
-use super::backup::{self, MANIFEST, Manifest, STATE};
-use super::restore::{self, ChunkReader};
-use super::wire::CommandError;
 use crate::change_routes::policies::to_message;
+use crate::commands::backup::{self, MANIFEST, Manifest, STATE};
+use crate::commands::restore::{self, ChunkReader};
+use crate::commands::wire::CommandError;
 use nacre_messages::policies::Policy;
 use nacre_shards::durable::extract::NamespaceExtract;
 use nacre_storage::raft::encoding::decode_chunk;
@@ -24,8 +24,10 @@ pub fn is_backup(directory: &Path) -> bool {
 
 /// Verifies the whole backup first.
 pub fn read_namespace(directory: &Path, id: &str) -> Result<BackedUpNamespace, CommandError> {
-    let failed = |reason: String| CommandError::cannot_run(format!("{}: {reason}", directory.display()));
-    let (manifest, key) = restore::verify(directory, None).map_err(|it| CommandError::cannot_run(it.text))?;
+    let failed =
+        |reason: String| CommandError::cannot_run(format!("{}: {reason}", directory.display()));
+    let (manifest, key) =
+        restore::verify(directory, None).map_err(|it| CommandError::cannot_run(it.text))?;
     if let Some(database) = &manifest.database {
         return Err(failed(format!(
             "the backup has no configs, because {MANIFEST} says that they are in the database \
@@ -37,7 +39,8 @@ pub fn read_namespace(directory: &Path, id: &str) -> Result<BackedUpNamespace, C
     for chunk in ChunkReader::open(directory, key).map_err(|it| failed(it.to_string()))? {
         let chunk = chunk.map_err(|it| failed(it.to_string()))?;
         for record in decode_chunk(chunk).map_err(|it| failed(it.to_string()))? {
-            let added = extract.add_record(record.table, &record.key, &record.value.unwrap_or_default());
+            let added =
+                extract.add_record(record.table, &record.key, &record.value.unwrap_or_default());
             added.map_err(|reason| failed(format!("{STATE}: {reason}")))?;
         }
     }

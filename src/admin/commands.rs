@@ -7,7 +7,6 @@ pub mod client;
 pub mod database_marker;
 mod display;
 pub mod events;
-pub mod extract;
 pub mod handler;
 pub mod inspect;
 mod labels;

@@ -15,6 +15,7 @@
 mod application_routes;
 pub mod archive;
 mod auth;
+pub mod backup_extract;
 mod change_routes;
 mod cluster;
 mod coded_error;

@@ -1,6 +1,6 @@
 //! Turns a namespace of a backup into the source of an import.
 
-use nacre_admin::commands::extract::BackedUpNamespace;
+use nacre_admin::backup_extract::BackedUpNamespace;
 use nacre_remote::import::{Source, SourceKind, SourceNamespace};
 use nacre_remote::plan::NamespaceDetails;
 use nacre_remote::transfer::Incoming;
@@ -15,7 +15,10 @@ const NOT_IMPORTED: [&str; 2] = [
      brings them back",
 ];
 
-pub fn to_source(id: &str, BackedUpNamespace { extract, policies, .. }: BackedUpNamespace) -> Source {
+pub fn to_source(
+    id: &str,
+    BackedUpNamespace { extract, policies, .. }: BackedUpNamespace,
+) -> Source {
     let details = match extract.namespace {
         Some(it) => NamespaceDetails { name: it.name.into(), description: it.description.into() },
         None => NamespaceDetails { name: id.to_owned(), description: String::new() },
@@ -28,12 +31,14 @@ pub fn to_source(id: &str, BackedUpNamespace { extract, policies, .. }: BackedUp
         if ConfigClass::new(&key.group, &key.data_id, variant.details().tags).is_user() {
             namespace.configs.insert(key, to_incoming(variant));
         } else {
-            failures.push(format!("{key}: it belongs to the AI registry, whose owners are accounts"));
+            failures
+                .push(format!("{key}: it belongs to the AI registry, whose owners are accounts"));
         }
     }
 
     let gray = |key| format!("the gray releases of {}: publish them again", to_key(key));
-    let skipped = NOT_IMPORTED.map(str::to_owned).into_iter().chain(extract.gray_releases.iter().map(gray));
+    let skipped =
+        NOT_IMPORTED.map(str::to_owned).into_iter().chain(extract.gray_releases.iter().map(gray));
     Source {
         kind: SourceKind::Backup,
         namespaces: [(id.to_owned(), namespace)].into(),

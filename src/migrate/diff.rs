@@ -1,6 +1,6 @@
 //! Shows an operator how an item differs between the old and the new server.
 //!
-//! Masks can miss a secret, so a diff belongs on a terminal or in the state directory, not in a log.
+//! Masks can miss a secret, so a diff belongs on a terminal or in the state directory, not a log.
 
 use super::configs::{Config, Name};
 use super::services::Instance;

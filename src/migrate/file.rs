@@ -60,11 +60,12 @@ impl ConfigFile {
     }
 
     pub fn into_source(self, kind: SourceKind) -> Source {
-        let described = self.namespaces.into_values().map(|Namespace { id, name, description, .. }| {
-            let name = if name.is_empty() { id.clone() } else { name };
-            let details = Some(NamespaceDetails { name, description });
-            (id, SourceNamespace { details, ..SourceNamespace::default() })
-        });
+        let described =
+            self.namespaces.into_values().map(|Namespace { id, name, description, .. }| {
+                let name = if name.is_empty() { id.clone() } else { name };
+                let details = Some(NamespaceDetails { name, description });
+                (id, SourceNamespace { details, ..SourceNamespace::default() })
+            });
         let mut namespaces = BTreeMap::from_iter(described);
 
         for (name, config) in self.configs {

@@ -51,6 +51,15 @@ pub struct Session {
 }
 
 impl Session {
+    /// Completes `words`, such as `change rollback 7`, to a command for this session's target.
+    pub fn command(&self, words: &str) -> String {
+        format!(
+            "nacre {words} -n {}{}",
+            pasted::quote(&self.namespace),
+            self.client.connection_options
+        )
+    }
+
     pub fn namespace_param(&self) -> NamespaceParam {
         NamespaceParam::new(&self.namespace)
     }
@@ -132,10 +141,6 @@ impl Client {
     /// When the first of the CAs expires that verify the servers.
     pub fn ca_expiry(&self) -> Option<&Expiry> {
         self.ca_expiry.as_ref()
-    }
-
-    pub(crate) fn connection_options(&self) -> &str {
-        &self.connection_options
     }
 
     pub fn servers(&self) -> Vec<&HttpClient> {

@@ -9,6 +9,7 @@ pub mod gray;
 mod revert;
 pub mod since;
 mod single;
+mod write_options;
 
 use crate::args::rollback::RollbackArgs;
 use crate::args::{ConditionalWriteArgs, ConfigName, HistoryArgs, ListFilter, PutArgs};

@@ -134,7 +134,9 @@ impl Import<'_> {
         let policies = std::mem::take(&mut source.policies);
         for (policy, action) in policies::compare(session, policies, self.on_conflict)? {
             report.policies.push((policy.name.clone(), action));
-            source.policies.extend(matches!(action, Action::Create | Action::Update).then_some(policy));
+            source
+                .policies
+                .extend(matches!(action, Action::Create | Action::Update).then_some(policy));
         }
         Ok(())
     }

@@ -11,7 +11,6 @@ use crate::error::Error;
 use crate::explain;
 use crate::http::{Method, Pair, REQUIRE_COMPLETE};
 use crate::output::{Output, note, pluralize, table};
-use crate::plan::NamespaceDetails;
 use crate::risk::OnRisk;
 use nacre_runtime::escape;
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
@@ -19,6 +18,13 @@ use nacre_shards::key::PUBLIC;
 use nacre_shards::naming::check::{self, Params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+/// A namespace that is created unless it exists.
+#[derive(Debug, Clone, Default)]
+pub struct NamespaceDetails {
+    pub name: String,
+    pub description: String,
+}
 
 const AI_STORAGE_PATH: &str = "/v3/admin/ai/storage/list";
 const NAMESPACE_PATH: &str = "/v3/console/core/namespace";

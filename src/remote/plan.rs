@@ -9,6 +9,7 @@ pub mod batches;
 mod check;
 mod write;
 
+pub use crate::namespace::NamespaceDetails;
 pub use check::{PROPOSAL_HINT, require_namespace, rollout_conflict};
 pub use write::{Origin, Write};
 
@@ -29,13 +30,6 @@ pub enum Route {
     Change,
     /// As atomic batches, which a policy denies.
     Batch,
-}
-
-/// A namespace that is created unless it exists.
-#[derive(Debug, Clone, Default)]
-pub struct NamespaceDetails {
-    pub name: String,
-    pub description: String,
 }
 
 /// The writes in one namespace. The deletions are last, so a rename first creates the new config.

@@ -1,8 +1,13 @@
 //! `nacre import` checks a file before it believes it.
 
-use super::support::{assert_contains, start};
+use super::support::{Cli, assert_contains, start};
+use crate::wire::auth::AuthServer;
+use nacre_testkit::server::Server;
 
 const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
+
+/// Of `title: 订单服务`.
+const MD5_OF_TITLE: &str = "8afe2635fa847a8d3467cf7508743719";
 
 /// A zip file without entries.
 const EMPTY_ZIP: &[u8; 22] = b"PK\x05\x06\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
@@ -45,6 +50,7 @@ fn a_row_that_differs_from_its_checksum_is_imported_with_a_warning() {
     cli.write("dump.sql", cli.read("intact.sql") + &insert("config_info", "b", "garbled"));
     assert!(!cli.ok("import intact.sql").contains("warning"));
 
+    cli.ok("namespace create moved");
     let report = cli.ok("import dump.sql --namespace moved");
     assert_contains(&report, "compare them with the old server:\n  config moved G b\n");
     assert_contains(&report, "differ from the dump's own md5: 1;");
@@ -98,6 +104,8 @@ fn a_directory_is_imported_with_its_subdirectories_as_groups() {
     cli.write("nacos/README.MD", "text");
     cli.write("nacos/.git/config", "hidden");
 
+    cli.ok("namespace create prod");
+    cli.ok("namespace create test");
     let report = cli.ok("import nacos --namespace prod");
     assert_contains(&report, "configs: 2 new");
     assert_contains(&report, "file README.MD: it is not a config");
@@ -118,4 +126,89 @@ fn a_directory_is_imported_with_its_subdirectories_as_groups() {
     std::os::unix::fs::symlink("orders.yml", cli.path("nacos/link.yml")).unwrap();
     cli.fails(2, "import nacos", "no symbolic links");
     cli.fails(2, "import ./absent", "No such file");
+}
+
+#[test]
+fn a_directory_loses_no_config_and_publishes_no_backup_copy() {
+    let (_server, cli) = start();
+    for name in ["app.yml", "license.yml", "readme.json"] {
+        cli.write(&format!("files/{name}"), "{}");
+    }
+    for ending in ["old", "BAK", "bak2", "save", "tmp", "rej", "20270101"] {
+        cli.write(&format!("files/app.yml.{ending}"), "password: earlier");
+        cli.write(&format!("repository/G/app.yml.{ending}"), "password: earlier");
+    }
+    cli.write("repository/G/app.yml", "a: 1");
+
+    assert_contains(&cli.ok("import files"), "configs: 3 new");
+    cli.ok("config apply repository");
+    assert_eq!(cli.json("config list").as_array().unwrap().len(), 4);
+}
+
+#[test]
+fn a_directory_is_imported_whole_and_a_dump_names_what_it_leaves_out() {
+    let server = Server::start_with(&["-D", "maxContent=1000"]);
+    let cli = Cli::new(&server.address());
+    let large = "x".repeat(2_000);
+    cli.write("files/a.txt", "1");
+    cli.write("files/b.txt", &large);
+    cli.write("dump.sql", insert("config_info", "a", "1") + &insert("config_info", "b", &large));
+
+    for line in ["import files --dry-run", "import files"] {
+        cli.fails(1, line, "b.txt");
+    }
+    cli.exits(1, "config get a.txt");
+
+    for line in ["import dump.sql --dry-run", "import dump.sql"] {
+        assert_contains(&cli.exits(1, line).stdout, "will reject:\n  config public G b");
+    }
+    assert_eq!(cli.get_config("a -g G"), "1");
+}
+
+#[test]
+fn the_dry_run_of_an_import_from_a_server_knows_the_size_limit() {
+    let (old, cli) = start();
+    cli.put_config("large", &"x".repeat(2_000));
+    let new = Server::start_with(&["-D", "maxContent=1000"]);
+
+    let line = format!("import http://{} --to {} --dry-run", old.address(), new.address());
+    assert_contains(
+        &cli.exits(1, &line).stdout,
+        "will reject:\n  config public DEFAULT_GROUP large",
+    );
+}
+
+#[test]
+fn a_dump_that_a_wrong_encoding_has_garbled_is_refused() {
+    let (_server, cli) = start();
+    let dump = insert("config_info", "a", "title: 璁㈠崟鏈嶅姟").replace(MD5_OF_1, MD5_OF_TITLE);
+    cli.write("dump.sql", dump);
+
+    cli.fails(2, "import dump.sql", "wrong encoding");
+}
+
+#[test]
+fn a_user_of_one_group_imports_into_it() {
+    let auth = AuthServer::start();
+    let admin = Cli::new(&auth.server.address()).env("NACRE_TOKEN", &auth.admin_token);
+    admin.ok("namespace create prod");
+    let team = admin.env("NACRE_TOKEN", &auth.create_user("dev", "prod:PAY:*", "rw"));
+    team.write("files/pay.yml", "a: 1");
+
+    team.ok("import files -n prod -g PAY");
+    assert_eq!(team.get_config("pay.yml -n prod -g PAY"), "a: 1");
+}
+
+#[test]
+fn an_import_fits_into_a_limited_address_space() {
+    let ((old, cli), new) = (start(), Server::start());
+    for number in 0..100 {
+        cli.write(&format!("files/{number}.yml"), "a: 1");
+    }
+    let limited = cli.wrapped(&["sh", "-c", "ulimit -v 2000000 && exec \"$@\"", "sh"]);
+
+    assert_contains(&limited.ok("import files"), "copied: 100 configs");
+    assert_contains(&limited.ok("import files"), "100 equal");
+    let line = format!("import http://{} --to {}", old.address(), new.address());
+    assert_contains(&limited.ok(&line), "copied: 100 configs");
 }

@@ -1,6 +1,10 @@
 //! Whole namespaces: the import of a dump, copies and exports.
 
-use super::support::{assert_contains, start};
+use super::support::{Cli, assert_contains, start};
+use crate::wire::auth::AuthServer;
+use nacre_client::Profile;
+use nacre_testkit::grpc::{call_json, client_as};
+use serde_json::json;
 use std::fs::File;
 
 #[test]
@@ -55,8 +59,58 @@ fn an_export_can_be_imported_and_replaces_no_file() {
 
     cli.ok("namespace download public all.zip");
     cli.fails(2, "namespace export public all.zip", "exists");
+    cli.ok("namespace create copy");
     cli.ok("import all.zip --namespace copy");
 
     let copy = cli.json("config get rules -n copy");
     assert_eq!([&copy["content"], &copy["type"], &copy["description"]], ["[1]", "json", "限流"]);
+}
+
+#[test]
+fn a_copy_keeps_the_plain_text_of_a_client_without_the_plugin() {
+    let (server, cli) = start();
+    let client = client_as(&server, Profile::for_module("config"));
+    let publish = json!({ "dataId": "cipher-aes-db", "group": "G", "content": "host=db" });
+    call_json(&client, "ConfigPublishRequest", &publish, &[]);
+
+    cli.ok("namespace copy public --to test");
+
+    let query = json!({ "dataId": "cipher-aes-db", "group": "G", "tenant": "test" });
+    assert_eq!(call_json(&client, "ConfigQueryRequest", &query, &[])["content"], "host=db");
+}
+
+#[test]
+fn a_namespace_returns_from_a_backup_with_its_policies_and_without_accounts() {
+    let auth = AuthServer::start();
+    let cli = Cli::new(&auth.server.address()).env("NACRE_TOKEN", &auth.admin_token);
+    auth.create_user("former", "*:*:*", "r");
+    cli.ok("namespace create reports --name 报表");
+    cli.put_config("a.yml -n reports --tags t --description d", "a: 1\r\n");
+    cli.put_config("cipher-aes-b -n reports", "secret");
+    cli.put_config("other.yml", "a: 1");
+    cli.ok("policy set all -n reports --approvals 2");
+    let policies = cli.json("policy list -n reports");
+    cli.ok("backup night");
+
+    cli.ok("policy delete all -n reports");
+    cli.ok("config delete a.yml -n reports");
+    cli.ok("config delete cipher-aes-b -n reports");
+    cli.ok("namespace delete reports");
+    cli.ok("config delete other.yml");
+    auth.admin_ok("DELETE", "/nacos/v3/auth/user?username=former", "");
+    cli.fails(2, "import night", "--namespace");
+    cli.fails(2, "import night -n report", "available: public, reports");
+    assert_contains(&cli.ok("import night -n reports"), "configs: 2 new");
+
+    let config = cli.json("config get a.yml -n reports");
+    assert_eq!(
+        [&config["content"], &config["tags"], &config["description"]],
+        ["a: 1\r\n", "t", "d"]
+    );
+    assert_eq!(cli.get_config("cipher-aes-b -n reports"), "secret");
+    assert_eq!(cli.json("policy list -n reports"), policies);
+    assert_contains(&cli.ok("namespace list"), "报表");
+    assert!(!cli.ok("user list").contains("former"));
+    cli.exits(1, "config get other.yml");
+    assert_contains(&cli.ok("import night -n reports"), "configs: 0 new, 2 equal");
 }

@@ -148,7 +148,7 @@ impl Manifest {
     }
 }
 
-pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
+pub(crate) fn read_manifest(backup: &Path) -> io::Result<String> {
     let mut text = String::new();
     File::open(backup.join(MANIFEST))?.take(MANIFEST_BYTES_MAX).read_to_string(&mut text)?;
     Ok(text)
@@ -484,7 +484,7 @@ pub fn summary_text(manifest: &Manifest, target: &Path) -> String {
 }
 
 /// Warnings about data that the backup lacks or may lack, one per line.
-pub(super) fn format_warnings(manifest: &Manifest) -> String {
+pub(crate) fn format_warnings(manifest: &Manifest) -> String {
     let database = manifest.database.iter().map(|database| {
         format!(
             "NOT included: configs, their history, namespaces, quotas and users. Back up the \

@@ -224,7 +224,7 @@ pub(super) fn stage_store(
     Ok(staged)
 }
 
-pub(super) struct ChunkReader {
+pub(crate) struct ChunkReader {
     file: BufReader<File>,
     key: BackupKey,
     sum: Sha256,
@@ -233,7 +233,7 @@ pub(super) struct ChunkReader {
 }
 
 impl ChunkReader {
-    pub(super) fn open(backup: &Path, key: BackupKey) -> io::Result<Self> {
+    pub(crate) fn open(backup: &Path, key: BackupKey) -> io::Result<Self> {
         let file = BufReader::new(File::open(backup.join(STATE))?);
         Ok(Self { file, key, sum: Sha256::new(), count: 0, bytes: 0 })
     }

@@ -399,7 +399,7 @@ struct PublishOptions {
     cas_md5: Option<String>,
     /// The details of the source of a clone; `None` for an import.
     cloned_details: Option<PackedDetails>,
-    /// The content is plain text that a client without the plugin has stored under a `cipher-` name.
+    /// The content is plain text that a client has stored under a `cipher-` name.
     is_verbatim: bool,
 }
 
@@ -470,36 +470,45 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
-    let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
-        let _reservation = reserve_republish_memory(formal)?;
-        check_copy_stays_encrypted(name, formal, data_id)?;
-
-        let mut copy = Item {
-            data_id: data_id.to_owned(),
-            group: group.to_owned(),
-            ..to_archive_item((name, formal))
-        };
-        let mut data_key = data_key(name, formal);
-        let stored_key = formal.details().encrypted_data_key;
-        if !api.info.plugins.encryption && !stored_key.is_empty() {
-            // The server would not encrypt the plaintext again.
-            copy.content = formal.content().into_owned();
-            data_key = Some(stored_key.to_owned());
-        }
-
-        let options = PublishOptions {
-            data_key,
-            cas_md5: cas_md5.clone(),
-            cloned_details: Some(PackedDetails::new(&formal.details())),
-            is_verbatim: stored_key.is_empty()
-                && [name.data_id, data_id].into_iter().all(encryption::uses_encryption),
-        };
-        Ok((copy, options))
+    let copies = items.iter().map(|&(data_id, group, source, cas_md5)| {
+        load_copy(api, [data_id, group], source, cas_md5)
     });
     Ok(transfer_report_reply(
         input,
         &publish_configs(api, input, &target, (names.collect(), copies), policy).await?,
     ))
+}
+
+fn load_copy(
+    api: &Api,
+    [data_id, group]: [&str; 2],
+    (name, formal): (ConfigName<'_>, &Variant),
+    cas_md5: &Option<String>,
+) -> LoadedItem {
+    let _reservation = reserve_republish_memory(formal)?;
+    check_copy_stays_encrypted(name, formal, data_id)?;
+
+    let mut copy = Item {
+        data_id: data_id.to_owned(),
+        group: group.to_owned(),
+        ..to_archive_item((name, formal))
+    };
+    let mut data_key = data_key(name, formal);
+    let stored_key = formal.details().encrypted_data_key;
+    if !api.info.plugins.encryption && !stored_key.is_empty() {
+        // The server would not encrypt the plaintext again.
+        copy.content = formal.content().into_owned();
+        data_key = Some(stored_key.to_owned());
+    }
+
+    let options = PublishOptions {
+        data_key,
+        cas_md5: cas_md5.clone(),
+        cloned_details: Some(PackedDetails::new(&formal.details())),
+        is_verbatim: stored_key.is_empty()
+            && [name.data_id, data_id].into_iter().all(encryption::uses_encryption),
+    };
+    Ok((copy, options))
 }
 
 /// The namespace that a clone reads from, if the request names it. The console's route has it in

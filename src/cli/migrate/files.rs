@@ -2,7 +2,7 @@
 
 use super::{Conflict, EnvVars, Error, ImportCommand, read_file};
 use crate::cli::remote;
-use nacre_admin::commands::extract;
+use nacre_admin::backup_extract;
 use nacre_migrate::file::ConfigFile;
 use nacre_migrate::side::PUBLIC;
 use nacre_migrate::{backup, directory, dump};
@@ -22,7 +22,11 @@ pub fn is_local(source: &str) -> bool {
 }
 
 /// Returns the exit code.
-pub fn import(command: &ImportCommand, namespaces: &[String], environment: &EnvVars) -> Result<u8, Error> {
+pub fn import(
+    command: &ImportCommand,
+    namespaces: &[String],
+    environment: &EnvVars,
+) -> Result<u8, Error> {
     let source = read_source(command, namespaces, environment)?;
     let is_directory = source.kind == SourceKind::Directory;
     command.reject_option("--no-validate", command.no_validate && !is_directory, "a directory")?;
@@ -53,13 +57,18 @@ pub fn import(command: &ImportCommand, namespaces: &[String], environment: &EnvV
     import.run(&mut session, source).map_err(failed)
 }
 
-fn read_source(command: &ImportCommand, namespaces: &[String], environment: &EnvVars) -> Result<Source, Error> {
+fn read_source(
+    command: &ImportCommand,
+    namespaces: &[String],
+    environment: &EnvVars,
+) -> Result<Source, Error> {
     let path = Path::new(&command.source);
     let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let bytes = (!path.is_dir()).then(|| read_file(path)).transpose()?;
-    let is_zip = |bytes: &[u8]| bytes.starts_with(b"PK") || path.extension() == Some("zip".as_ref());
+    let is_zip =
+        |bytes: &[u8]| bytes.starts_with(b"PK") || path.extension() == Some("zip".as_ref());
     let is_dump = bytes.as_deref().is_some_and(|it| !is_zip(it));
-    let is_backup = path.is_dir() && extract::is_backup(path);
+    let is_backup = path.is_dir() && backup_extract::is_backup(path);
     command.reject_option("--database", command.database.is_some() && !is_dump, "an SQL dump")?;
     let is_directory = path.is_dir() && !is_backup;
     command.reject_option("--group", command.group.is_some() && !is_directory, "a directory")?;
@@ -84,7 +93,7 @@ fn read_source(command: &ImportCommand, namespaces: &[String], environment: &Env
             let [id] = namespaces else {
                 return Err(failed("name one namespace of the backup with --namespace".to_owned()));
             };
-            let namespace = extract::read_namespace(path, id)?;
+            let namespace = backup_extract::read_namespace(path, id)?;
             namespace.warnings.lines().for_each(note);
             Ok(backup::to_source(id, namespace))
         }

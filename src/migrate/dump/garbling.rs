@@ -30,7 +30,8 @@ impl Garbling {
             return;
         }
 
-        let mut is_damaged = content.contains(char::REPLACEMENT_CHARACTER) || content.contains("???");
+        let mut is_damaged =
+            content.contains(char::REPLACEMENT_CHARACTER) || content.contains("???");
         for bytes in originals(content).filter(|_| !content.is_ascii()) {
             if str::from_utf8(&bytes).is_ok_and(|it| Md5::digest(it) == checksum) {
                 self.proven.get_or_insert_with(|| name.clone());
@@ -87,7 +88,8 @@ mod tests {
             Some(at) => CP437.chars().nth(at.into()).unwrap(),
             None => it.into(),
         });
-        let mut contents = Vec::from_iter(ENCODINGS.map(|it| it.decode(CONTENT.as_bytes()).0.into_owned()));
+        let mut contents =
+            Vec::from_iter(ENCODINGS.map(|it| it.decode(CONTENT.as_bytes()).0.into_owned()));
         contents.extend([cp437.collect(), "title: ???????\nlimit: 10\n".to_owned()]);
         contents.push(contents[0].replace(char::REPLACEMENT_CHARACTER, "?"));
 

@@ -26,10 +26,11 @@ impl Import<'_> {
 
         for (id, ai) in plan.ai.iter().filter(|_| self.target.is_nacre()) {
             let absent = plan.absent.iter().chain(&plan.configs.absent);
-            let absent = absent.filter(|it| !plan.excluded.contains(it)).filter_map(|it| match it {
-                Item::Config(name) => Some((name, false)),
-                _ => None,
-            });
+            let absent =
+                absent.filter(|it| !plan.excluded.contains(it)).filter_map(|it| match it {
+                    Item::Config(name) => Some((name, false)),
+                    _ => None,
+                });
             let overwrites = self.options.policy == ConflictPolicy::Overwrite;
             let differing = plan.configs.differing_names.iter().filter(|_| overwrites);
 
@@ -54,7 +55,8 @@ impl Import<'_> {
         let (mut dry_run, mut lines) = (DryRun::new(id, &send), Vec::new());
         for page in names.chunks(PAGE_ROWS) {
             let writes = parallel::map(page, self.options.jobs, |it| self.to_write(it.0, it.1));
-            let writes: Vec<_> = writes.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            let writes: Vec<_> =
+                writes.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
             let found = dry_run.find_rejections(&writes);
 
             // An interrupted import has left a version, which the next one replaces.

@@ -127,7 +127,8 @@ impl Report {
                 text += &format!("rejected by the new server: {count}; see the plan\n");
             }
             if let count @ 1.. = self.source.mismatches.len() {
-                text += &format!("warning: differ from the dump's own md5: {count}; see the plan\n");
+                text +=
+                    &format!("warning: differ from the dump's own md5: {count}; see the plan\n");
             }
         }
         text
@@ -178,5 +179,8 @@ fn section(title: &str, lines: &[String]) -> String {
 /// For configs of which each needs a look.
 fn whole_section(title: &str, lines: &[String]) -> String {
     let title = (!lines.is_empty()).then(|| format!("{title}:\n"));
-    title.into_iter().chain(lines.iter().map(|it| format!("  {}\n", escape::one_line(it)))).collect()
+    title
+        .into_iter()
+        .chain(lines.iter().map(|it| format!("  {}\n", escape::one_line(it))))
+        .collect()
 }

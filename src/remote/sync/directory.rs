@@ -149,6 +149,10 @@ impl ConfigDirectory {
             let group = self.decode_file_name(&name)?;
             let Some(child) = self.open_subdirectory(&name)? else { continue };
             for name in child.visible_entries()? {
+                if name.ends_with(['~', '#']) {
+                    note(&format!("ignoring {group}/{name}: it is a backup copy"));
+                    continue;
+                }
                 match child.read_config(&group, &name) {
                     Ok((key, content)) => {
                         bytes += content.len();
