@@ -38,4 +38,5 @@ mod terminal;
 mod transfers;
 mod verdicts;
 mod versions;
+mod write_guards;
 mod writes;

@@ -141,8 +141,7 @@ fn rolled_back_change_is_retried_without_new_approvals() {
     pipeline.fails(4, "change advance 1", "bypass role");
 
     admin.ok("change rollback 1");
-    pipeline.fails(4, "config apply configs --rollout 1:1h", "missing approvals: 1");
-    pipeline.ok("change withdraw 2");
+    pipeline.fails(5, "config apply configs --rollout 1:1h", "nacre change retry 1 ");
     pipeline.ok("change retry 1");
     assert_eq!(open_changes(&admin), [1]);
 

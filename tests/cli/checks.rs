@@ -287,3 +287,28 @@ fn webhook_gets_the_result_and_the_evidence_but_not_the_output() {
     assert_contains(&sent, "the check ./check failed: exit code 1");
     assert!(!sent.contains("private"), "{sent}");
 }
+
+#[test]
+fn a_check_that_passes_early_runs_again_after_the_bake_time() {
+    let team = Team::new("test ! -e passed && touch passed");
+
+    let line = "config put a out/g/a -g g --rollout 100%:8s";
+    assert_contains(&team.run(1, &format!("{line} {CHECK}")), "runs again at the end");
+    assert_eq!(team.cli.get_config("a -g g"), "old");
+}
+
+#[test]
+fn a_failed_change_does_not_return_with_the_next_commit() {
+    let team = Team::new("exit 1");
+    team.run(1, &format!("{APPLY} {CHECK}"));
+    team.cli.write("out/g/other", "unrelated");
+
+    let conflict = team.cli.exits(5, "config apply out").stderr;
+    assert_contains(&conflict, "(change 1)");
+    let remedy = conflict.lines().find_map(|it| it.trim().strip_prefix("nacre ")).unwrap();
+    team.cli.ok(remedy);
+
+    team.cli.ok("config apply out");
+    assert_eq!(team.cli.get_config("a -g g"), "old");
+    assert_eq!(team.cli.get_config("other -g g"), "unrelated");
+}

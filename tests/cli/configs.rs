@@ -76,10 +76,11 @@ fn config_changes_warn_about_active_gray_releases() {
     call_api(&server, "POST", &format!("/v3/console/cs/config?{gray}"));
     cli.ok("config pull d");
     cli.write("d/DEFAULT_GROUP/g", "2");
-    for line in ["config apply d", "config rollback g", "config delete g --dry-run"] {
+    for line in ["config apply d", "config rollback g"] {
         cli.fails(0, line, "has gray releases, which are still served: tag_canary");
     }
-    cli.ok("config delete g");
+    cli.fails(0, "config delete g --dry-run", "ends its gray releases: tag_canary");
+    call_api(&server, "DELETE", "/v3/admin/cs/config?dataId=g&groupName=DEFAULT_GROUP");
     cli.write("e/DEFAULT_GROUP/g", "3");
     for line in ["config apply e --dry-run", "config put g e/DEFAULT_GROUP/g"] {
         cli.fails(0, line, "has gray releases, which are still served: tag_canary");
@@ -92,8 +93,8 @@ fn bad_input_and_failed_conditions_write_nothing() {
     cli.put_config("a.json", "{}");
     let before = cli.json("config list");
     for (content, message) in [
-        (&b"{\n\"caf\xe9\": 1}"[..], "not UTF-8: invalid byte 0xe9 in line 2"),
-        (b"\xff\xfe{\0}\0", "UTF-16"),
+        (&b"{\n\"caf\xe9\": 1}"[..], "line 2 is not UTF-8"),
+        (b"\xff\xfe{\0}", "UTF-16"),
         (b"{\0}\0", "NUL byte"),
         (b" \n", "empty"),
         (b"{\n,}", "invalid json"),

@@ -131,9 +131,9 @@ fn one_invalid_file_prevents_all_writes() {
     cli.write("d/G/a", "valid");
     for (name, content, message) in [
         ("z.yaml", &b"a: [1"[..], "G/z.yaml: invalid yaml"),
-        ("z", b"\xc4\xe3", "G/z: not UTF-8"),
+        ("z", b"\xc4\xe3", "G/z: line 1 is not UTF-8"),
         ("z", b"", "empty"),
-        ("z~", b"1", "invalid name"),
+        ("z z", b"1", "invalid name"),
         ("z%2Fz", b"1", "the data ID has an illegal character"),
         ("A", b"1", "differ only in case"),
         ("cipher-aes-z", b"1", "encrypted"),

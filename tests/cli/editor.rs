@@ -95,12 +95,14 @@ fn the_printed_command_keeps_an_option_with_the_value_edit() {
     cli.put_config("edit -n edit", "first\n");
 
     let failing = with_editor(&cli, "echo second > $1; exit 1");
-    for (typed, printed) in [
-        ("-n edit config edit edit", "-n edit config put edit"),
-        ("config --namespace edit edit edit", "config --namespace edit put edit"),
-        ("config -nedit --json edit edit", "config -nedit --json put edit"),
+    for typed in [
+        "-n edit config edit edit",
+        "config --namespace edit edit edit",
+        "config -nedit --json edit edit",
     ] {
-        assert_contains(&failing.exits(2, typed).stderr, &format!("\n  nacre {printed} /"));
+        let printed = failing.exits(2, typed).stderr;
+        assert_contains(&printed, "\n  nacre config put edit -g DEFAULT_GROUP /");
+        assert_contains(&printed, "/edit -n edit --server ");
     }
 }
 
@@ -137,7 +139,7 @@ fn a_policy_needs_a_proposal() {
     assert_kept(&cli, &editor.exits(4, "config edit a.yaml").stderr, "size: 2\n");
 
     let preview = editor.exits(0, "config edit a.yaml --propose --dry-run").stderr;
-    assert_contains(&preview, "\n  nacre config put a.yaml --propose /");
+    assert_contains(&preview, "/a.yaml --propose -n public");
 
     editor.ok("config edit a.yaml --propose");
     assert_contains(&cli.ok("change show 1"), "+size: 2");

@@ -198,7 +198,7 @@ fn a_linked_config_is_overridden_with_all_its_keys_and_gray_releases_stay() {
 
     let beta = "/nacos/v1/cs/configs?dataId=a.yml&group=DEFAULT_GROUP&content=gray";
     request(&server, "POST", beta).header("betaIps", "127.0.0.1").send_ok();
-    cli.fails(0, "config set a.yml a=3", "has 1 gray release");
+    cli.fails(0, "config set a.yml a=3", "has gray releases, which are still served: beta");
     assert_eq!(cli.get_config("a.yml"), "a: 3\n");
     assert_eq!(cli.json("config keys a.yml")["file"]["grayCount"], 1);
 }

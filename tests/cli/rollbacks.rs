@@ -161,8 +161,8 @@ fn mistyped_and_unreachable_scopes_change_nothing() {
     cli.put_config("a", "1");
 
     cli.fails(2, "config rollback --since 1h -n prdo --yes", "namespace prdo does not exist");
-    cli.fails(0, "config rollback --since 1h -g X --yes", "no config of group X");
-    cli.fails(0, "config rollback --since 1h --by bbo --yes", "found no edit by bbo");
+    cli.fails(2, "config rollback --since 1h -g X --yes", "group X has no configs");
+    cli.fails(2, "config rollback --since 1h --by bbo --yes", "found no edit by bbo");
     cli.fails(2, "config rollback --since 2999-01-01 --yes", "is in the future");
     cli.fails(5, "config rollback --since 31d --yes", "may be missing");
     for flags in ["", " a --since 1h", " a --yes", " a --by b", " --since 1h --yes --dry-run"] {
@@ -217,7 +217,7 @@ fn only_the_named_users_edits_are_undone() {
     // The rollback's own writes are no conflict for the next run.
     assert_eq!(items(&admin, 5, &since), [expected[0], expected[2]]);
     admin.fails(5, &since, "DEFAULT_GROUP/after: also edited by bob");
-    admin.fails(0, &format!("{since}e"), "there are edits by ann, bob");
+    admin.fails(2, &format!("{since}e"), "there are edits by ann, bob");
 }
 
 #[test]

@@ -146,7 +146,7 @@ fn override_of_a_linked_config_has_stages_and_a_diff() {
     dev.ok("change rollback 1");
     assert!(orders.iter().all(|it| it.has("old")));
 
-    dev.ok("config apply out --rollout 1:1s");
+    dev.ok("config apply out --rollout 1:1s --force");
     until("the completion", || count_updated(&orders) == 2);
     dev.ok("change rollback 2");
     assert!(orders.iter().all(|it| it.has("old")));
