@@ -271,21 +271,26 @@ pub fn replace(session: &mut Session, args: &ReplaceArgs) -> Result<(), Error> {
     }
 
     note_skipped(&all.skipped);
-    let left_out =
-        all.skipped.len() + all.configs.iter().filter(|it| !it.refused.is_empty()).count();
+    let refused = all.configs.iter().filter(|it| !it.refused.is_empty()).count();
     let mut options = args.submit.clone();
-    options.mode.dry_run |= !args.yes;
+    options.mode.dry_run |= !args.yes || refused > 0;
     // The comment names neither text, because both may be passwords.
     submit(session, all.configs, &all.skipped, "Replace a value", &options)?;
 
-    if !args.yes {
+    if !args.yes && refused == 0 {
         note("this is a preview; to submit it, add --yes");
     }
-    if left_out > 0 && !options.mode.dry_run {
-        return Err(Error::Request(format!(
+    match (refused, all.skipped.len()) {
+        _ if !args.yes && !args.submit.mode.dry_run => Ok(()),
+        (0, 0) => Ok(()),
+        (0, skipped) => Err(Error::Request(format!(
             "{} may still contain the text",
-            pluralize(left_out, "config")
-        )));
+            pluralize(skipped, "config")
+        ))),
+        _ => Err(Error::Request(format!(
+            "nothing was changed, because the edit of {} is refused; to leave those out, narrow \
+             the command with -g or --key",
+            pluralize(refused, "config")
+        ))),
     }
-    Ok(())
 }

@@ -3721,7 +3721,7 @@ export interface RelatedChanges {
   uncertain: TimelineEvent[];
 }
 /**
- * Which listeners and readers of a config, or of the configs of a change, have started since it changed.
+ * Which listeners and readers of a config, or of those of a change, have started since it changed.
  */
 export interface RestartReport {
   /**
