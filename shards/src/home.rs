@@ -164,7 +164,7 @@ impl HomeState {
                 self.cx.conns.on_connected(&mut self.cx.env, conn, peer, id_ms, turn)
             }
             Message::Proxied { conn, client } => {
-                self.cx.conns.on_proxied(&mut self.cx.env, conn, client)
+                self.cx.conns.on_proxied(&mut self.cx.env, conn, client, turn.now.tick_ms)
             }
             Message::Ended { conn, ending } => {
                 self.on_disconnected(conn, Trigger::Transport(ending), turn)

@@ -8,31 +8,66 @@ use arc_swap::ArcSwap;
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
-/// The trusted proxies that have connections to this node.
 #[derive(Debug, Default)]
-pub struct Proxies(ArcSwap<Vec<(IpAddr, Weak<Proxy>)>>);
+pub struct Proxies {
+    /// The trusted proxies that have connections to this node.
+    live: ArcSwap<Vec<(IpAddr, Weak<Proxy>)>>,
+    /// When proxies last lost most of their connections, oldest first.
+    emptied: ArcSwap<Vec<(IpAddr, u64)>>,
+}
 
 impl Proxies {
     /// The record of a proxy, which lasts while it is in use. `None` above [`PROXIES_MAX`].
-    pub(crate) fn get_or_insert(&self, address: IpAddr) -> Option<Arc<Proxy>> {
+    pub(crate) fn get_or_insert(&self, address: IpAddr, now_ms: u64) -> Option<Arc<Proxy>> {
         let find = |all: &[(IpAddr, Weak<Proxy>)]| {
             all.iter().find(|(known, _)| *known == address)?.1.upgrade()
         };
-        let mut proxy = find(&self.0.load());
+        let mut proxy = find(&self.live.load());
         if proxy.is_some() {
             return proxy;
         }
 
-        self.0.rcu(|all| {
+        self.live.rcu(|all| {
             proxy = find(all);
             let mut live = Vec::clone(all);
             live.retain(|(_, proxy)| proxy.strong_count() > 0);
             if proxy.is_none() && live.len() < PROXIES_MAX {
-                live.push((address, Arc::downgrade(proxy.insert(Arc::default()))));
+                let new = Proxy { address, since_ms: now_ms, state: ArcSwap::default() };
+                live.push((address, Arc::downgrade(proxy.insert(Arc::new(new)))));
             }
             live
         });
         proxy
+    }
+
+    pub(crate) fn record_emptied(&self, proxy: &Proxy, now_ms: u64) {
+        let is_recent = |(address, at_ms): &(IpAddr, u64)| {
+            *address == proxy.address && at_ms + PROXY_WINDOW_MS > now_ms
+        };
+        if self.emptied.load().iter().any(is_recent) {
+            return;
+        }
+
+        self.emptied.rcu(|all| {
+            let others = all
+                .iter()
+                .skip(usize::from(all.len() >= PROXIES_MAX))
+                .filter(|it| it.0 != proxy.address);
+            Vec::from_iter(others.copied().chain([(proxy.address, now_ms)]))
+        });
+    }
+
+    /// When each proxy last lost most of its connections.
+    pub fn emptied(&self) -> Vec<(IpAddr, u64)> {
+        self.emptied.load().to_vec()
+    }
+
+    /// The proxies that have clients here, and since when.
+    pub fn in_use(&self) -> Vec<(IpAddr, u64)> {
+        let live = self.live.load();
+        let used =
+            live.iter().filter_map(|(_, it)| it.upgrade()).filter(|it| it.state.load().open > 0);
+        used.map(|it| (it.address, it.since_ms)).collect()
     }
 }
 
@@ -47,8 +82,12 @@ pub(crate) enum ProxyLoss {
 }
 
 /// The SDK connections of one proxy, on all cores.
-#[derive(Debug, Default)]
-pub(crate) struct Proxy(ArcSwap<ProxyState>);
+#[derive(Debug)]
+pub(crate) struct Proxy {
+    address: IpAddr,
+    since_ms: u64,
+    state: ArcSwap<ProxyState>,
+}
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ProxyState {
@@ -85,17 +124,17 @@ impl Burst {
 
 impl Proxy {
     pub fn on_opened(&self) {
-        self.0.rcu(|state| ProxyState { open: state.open + 1, ..**state });
+        self.state.rcu(|state| ProxyState { open: state.open + 1, ..**state });
     }
 
     /// Records the end of a connection that its client or this server has ended.
     pub fn on_closed(&self) {
-        self.0.rcu(|state| ProxyState { open: state.open - 1, ..**state });
+        self.state.rcu(|state| ProxyState { open: state.open - 1, ..**state });
     }
 
     /// Records the end of a connection that either the proxy or its client may have caused.
     pub fn on_lost(&self, client: IpAddr, is_publisher: bool, now_ms: u64) {
-        self.0.rcu(|state| {
+        self.state.rcu(|state| {
             let current = state.burst.filter(|it| now_ms < it.start_ms + PROXY_WINDOW_MS);
             let mut burst = current.unwrap_or(Burst {
                 start_ms: now_ms,
@@ -117,7 +156,7 @@ impl Proxy {
 
     /// Explains a loss at `lost_ms`. The result is final after [`PROXY_WINDOW_MS`].
     pub fn loss_around(&self, lost_ms: u64) -> ProxyLoss {
-        let state = self.0.load();
+        let state = self.state.load();
         let covers = |at_ms: Option<u64>| at_ms.is_some_and(|it| it + PROXY_WINDOW_MS >= lost_ms);
         match () {
             () if covers(state.restart_ms) => ProxyLoss::Restart,
@@ -137,7 +176,7 @@ mod tests {
 
     /// Loses connections, each given as its client and whether it publishes.
     fn is_restart(open: u32, interval_ms: u64, lost: impl Iterator<Item = (u32, bool)>) -> bool {
-        let proxy = Proxy::default();
+        let proxy = Proxies::default().get_or_insert(address(0), 0).unwrap();
         (0..open).for_each(|_| proxy.on_opened());
         for (step, (client, is_publisher)) in (0..).zip(lost) {
             proxy.on_lost(address(client), is_publisher, step * interval_ms);
@@ -167,7 +206,7 @@ mod tests {
     #[test]
     fn only_proxies_in_use_count_against_the_limit() {
         let proxies = Proxies::default();
-        let insert = |number| proxies.get_or_insert(address(number));
+        let insert = |number| proxies.get_or_insert(address(number), 0);
         let mut held = Vec::from_iter((1..=PROXIES_MAX as u32).map(|it| insert(it).unwrap()));
 
         assert!(insert(0).is_none());

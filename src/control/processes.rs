@@ -7,6 +7,7 @@ pub mod fleet;
 pub mod grouping;
 pub mod names;
 pub mod naming;
+mod proxy_outages;
 pub mod survey;
 #[cfg(test)]
 mod tests;

@@ -116,7 +116,7 @@ fn remedy(report: &RestartReport, args: RestartArgs) -> &'static str {
         StartCounts { started: 1.., .. } if !args.ignore_unused => {
             "if no application reads the configs that have no listener, add --ignore-unused"
         }
-        _ => "no process uses its configs",
+        _ => "no process uses its configs, or none that is connected",
     }
 }
 
@@ -157,10 +157,16 @@ pub fn describe(report: &RestartReport) -> String {
     for gap in unused.chain(reconnected).chain(report.coverage.gaps()) {
         text += &format!("unknown: {}\n", one_line(&gap));
     }
+    if let Some(ms) = report.retry_after_ms {
+        text += &format!(
+            "an old process without a connection counts as gone in {} s\n",
+            ms.div_ceil(1_000)
+        );
+    }
     for config in &report.overwritten_configs {
         text += &format!("no longer in effect: the change of {}\n", one_line(config));
     }
-    text + "not checked: processes that are stopped, or that have read over HTTP\n"
+    text + "not checked: processes that are stopped, have shut their SDK down, or have read over HTTP\n"
 }
 
 fn to_cells(row: &ProcessStart) -> [String; 5] {

@@ -21,8 +21,12 @@ impl DepartedHolder<'_> {
         listened: impl Iterator<Item = (NameHash, Option<u64>)>,
         tick_ms: u64,
     ) {
-        let is_newer =
-            |written_ms: u64| self.usage.start() == Start::Seen && written_ms <= self.connected_ms;
+        // A client that may return can miss the next change meanwhile. A script that only reads
+        // would not announce its exit, and may run every few seconds.
+        let is_gone = self.departure.is_announced() || !self.usage.has_completed_start();
+        let is_newer = |written_ms: u64| {
+            is_gone && self.usage.start() == Start::Seen && written_ms <= self.connected_ms
+        };
         let expect =
             |name: NameHash| absences.expect_holder(name, self.departure, self.sdk, tick_ms);
 

@@ -68,7 +68,7 @@ impl LocalState {
         &self.config_revisions
     }
 
-    pub(crate) fn proxies(&self) -> &Proxies {
+    pub fn proxies(&self) -> &Proxies {
         &self.proxies
     }
 

@@ -2,6 +2,7 @@
 
 use super::fleet::{Fleet, FleetBuilder};
 use super::grouping::{Process, group};
+use super::proxy_outages::ProxyAges;
 use crate::context::Context;
 use crate::query::{NodeQuery, gather_from_peers};
 use futures_lite::future;
@@ -57,6 +58,8 @@ pub struct NodeProcesses {
     /// remembers their readers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     returns: Option<[[u64; 2]; 2]>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    proxies: Option<ProxyAges>,
 }
 
 #[derive(Debug, Default)]
@@ -131,6 +134,8 @@ async fn survey_this_node(
     holders.wait_ms = holders.wait_ms.max(relisten_ms);
     let node = NodeProcesses {
         fleet: Fleet::default(),
+        proxies: (!scope.configs.is_empty())
+            .then(|| ProxyAges::new(cx.tables.local().proxies(), cx.now().tick_ms)),
         is_truncated,
         is_reconnecting: cx
             .tables
@@ -185,6 +190,7 @@ pub(super) async fn run(cx: &Context, query: &ProcessesQuery) -> Result<Survey, 
     let merge = move || {
         let mut coverage = ProcessCoverage { silent, ..ProcessCoverage::default() };
         let mut returns = [ExpectedReturns::default(); 2];
+        let mut proxies = ProxyAges::default();
         for node in replies.into_iter().map(|(_, it)| it).chain([local]) {
             coverage.truncated |= node.is_truncated;
             coverage.reconnecting |= node.is_reconnecting;
@@ -193,8 +199,10 @@ pub(super) async fn run(cx: &Context, query: &ProcessesQuery) -> Result<Survey, 
             {
                 *all = all.merge(ExpectedReturns { wait_ms, pause_ms });
             }
+            proxies.add(node.proxies.unwrap_or_default());
             builder.add_fleet(node.fleet);
         }
+        returns.iter_mut().for_each(|it| proxies.prolong(it));
 
         let fleet = builder.finish();
         Survey { processes: group(&fleet), fleet, coverage, returns }

@@ -52,9 +52,15 @@ impl ProxiedConnections {
 
 impl Connections {
     /// Replaces the address of a new connection with the one that its proxy has reported.
-    pub(crate) fn on_proxied(&mut self, env: &mut Env, conn: ConnKey, client: SocketAddr) {
+    pub(crate) fn on_proxied(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        client: SocketAddr,
+        now_ms: u64,
+    ) {
         let Some(connection) = self.table.get_mut(conn) else { return };
-        match env.tables.local().proxies().get_or_insert(connection.peer_ip()) {
+        match env.tables.local().proxies().get_or_insert(connection.peer_ip(), now_ms) {
             Some(proxy) => _ = self.proxied.proxies.insert(conn, proxy),
             None => env.counters.untracked_proxies += 1,
         }
@@ -91,6 +97,9 @@ impl Connections {
         env.counters.published -= services.len() as u64;
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
+        if proxy.loss_around(lost_ms) != ProxyLoss::Client {
+            env.tables.local().proxies().record_emptied(&proxy, lost_ms);
+        }
         if !will_reconnect && proxy.loss_around(lost_ms) == ProxyLoss::Restart {
             env.tables.local().absences().expect_resubscriptions_until(lost_ms + RECONNECT_MS);
         }
