@@ -52,7 +52,7 @@ pub fn pull(session: &Session, pull: &PullArgs) -> Result<(), Error> {
     names::check_file_names(workspace.items.iter().map(|item| &item.key))?;
 
     // The failed change keeps this content, so it is no local edit that could be lost.
-    failed::mark_repeats(session, &mut workspace)?;
+    failed::mark_repeats(session, &mut workspace, false)?;
     for item in workspace.items.iter_mut().filter(|it| is_restored_by_pull(it)) {
         item.action = Action::Update;
     }
@@ -175,8 +175,11 @@ pub fn apply(
     check_format: FormatCheck,
 ) -> Result<(), Error> {
     let mode = &apply.mode;
-    let mut workspace =
-        plan_apply(session, &apply.changes, PlanMode::Apply { force: apply.force })?;
+    let mut workspace = plan_apply(
+        session,
+        &apply.changes,
+        PlanMode::Apply { force: apply.force, is_staged: apply.mode.proposal.rollout.is_some() },
+    )?;
     if !apply.force {
         workspace.check_sync_target("run config diff first")?;
     }
@@ -303,6 +306,11 @@ fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -
             }
             false => "Undo the edit in the files, as with git revert, or correct it.".to_owned(),
         };
+        if !failed.is_whole {
+            return format!(
+                "{undo}\nIf another edit has corrected the failure, apply with --rollout."
+            );
+        }
         let retry = session.command(&format!("change retry {}", failed.change));
         return format!("{undo}\nIf the failure had another cause, try it again:\n  {retry}");
     }
@@ -370,13 +378,13 @@ fn open_existing_directory(path: &Path) -> Result<ConfigDirectory, Error> {
 #[derive(Clone, Copy)]
 enum PlanMode {
     Diff,
-    Apply { force: bool },
+    Apply { force: bool, is_staged: bool },
 }
 
 fn plan_apply(session: &Session, options: &DiffArgs, mode: PlanMode) -> Result<Workspace, Error> {
     let path = &options.scope.directory;
     let decide = |versions: &ConfigVersions| match mode {
-        PlanMode::Apply { force } => plan::decide_apply(versions, options.prune, force),
+        PlanMode::Apply { force, .. } => plan::decide_apply(versions, options.prune, force),
         // Preview what `apply` would do after this diff has been recorded as reviewed.
         PlanMode::Diff => plan::decide_apply(&versions.after_diff(), options.prune, false),
     };
@@ -385,10 +393,11 @@ fn plan_apply(session: &Session, options: &DiffArgs, mode: PlanMode) -> Result<W
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::for_file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }
-    let is_forced = matches!(mode, PlanMode::Apply { force: true });
+    let is_forced = matches!(mode, PlanMode::Apply { force: true, .. });
     workspace.detect_outdated_checkout(options, is_forced);
     if !is_forced && workspace.outdated.is_none() {
-        failed::mark_repeats(session, &mut workspace)?;
+        let is_staged = !matches!(mode, PlanMode::Apply { is_staged: false, .. });
+        failed::mark_repeats(session, &mut workspace, is_staged)?;
     }
     for item in workspace.items.iter_mut().filter(|it| it.repeat.is_some() && it.action.is_write())
     {

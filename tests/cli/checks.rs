@@ -312,3 +312,14 @@ fn a_failed_change_does_not_return_with_the_next_commit() {
     assert_eq!(team.cli.get_config("a -g g"), "old");
     assert_eq!(team.cli.get_config("other -g g"), "unrelated");
 }
+
+#[test]
+fn a_part_of_a_failed_change_is_published_only_in_stages() {
+    let team = Team::new("exit 1");
+    team.cli.write("out/g/other", "first");
+    team.run(1, &format!("{APPLY} {CHECK}"));
+    team.cli.write("out/g/other", "second");
+
+    team.cli.fails(5, "config apply out", "apply with --rollout");
+    team.cli.ok(&format!("{APPLY} --dry-run"));
+}

@@ -19,11 +19,25 @@ pub struct Repeat {
     pub change: u64,
     /// The file has no further edits.
     pub is_exact: bool,
+    /// The files have all edits of the change.
+    pub is_whole: bool,
 }
 
-/// Marks the files of each failed change that they repeat in full. Once a commit has touched one
-/// of its edits, they are a new attempt.
-pub fn mark_repeats(session: &Session, workspace: &mut Workspace) -> Result<(), Error> {
+/// How much of a failed edit a file still has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kept {
+    Nothing,
+    Part,
+    All,
+}
+
+/// Marks the files that repeat a failed change. Once a commit has touched one of its edits, the
+/// others are a new attempt. It may have missed the fault, so they pass only if `is_staged`.
+pub fn mark_repeats(
+    session: &Session,
+    workspace: &mut Workspace,
+    is_staged: bool,
+) -> Result<(), Error> {
     if !workspace.has_baselines || workspace.items.iter().all(|it| it.action == Action::Unchanged) {
         return Ok(());
     }
@@ -48,15 +62,19 @@ pub fn mark_repeats(session: &Session, workspace: &mut Workspace) -> Result<(), 
         });
         let pending = Vec::from_iter(pending);
 
-        let mut is_repeated = !pending.is_empty();
+        let mut kept = Vec::new();
         for (failed, at) in &pending {
-            is_repeated =
-                is_repeated && repeats(session, change.id, failed, &workspace.items[*at])?;
+            kept.push(find_kept(session, change.id, failed, &workspace.items[*at])?);
         }
+        let is_whole = kept.iter().all(|it| *it == Kept::All);
+        let is_repeated = kept.iter().any(|it| *it != Kept::Nothing) && (is_whole || !is_staged);
         if is_repeated && !was_superseded(session, change.id)? {
-            for (failed, at) in pending {
+            for ((failed, at), _) in
+                pending.into_iter().zip(kept).filter(|it| it.1 != Kept::Nothing)
+            {
                 let item = &mut workspace.items[at];
-                item.repeat = Some(Repeat { change: change.id, is_exact: has_md5(item, failed) });
+                item.repeat =
+                    Some(Repeat { change: change.id, is_exact: has_md5(item, failed), is_whole });
             }
         }
     }
@@ -83,10 +101,10 @@ fn has_md5(item: &Item, failed: &ChangeItem) -> bool {
     item.versions.file.as_deref().unwrap_or_default() == failed.md5
 }
 
-fn repeats(session: &Session, id: u64, failed: &ChangeItem, item: &Item) -> Result<bool, Error> {
+fn find_kept(session: &Session, id: u64, failed: &ChangeItem, item: &Item) -> Result<Kept, Error> {
     let is_edited = !has_md5(item, failed) && item.action.is_write();
     let Some(file) = item.content.as_deref().filter(|_| is_edited) else {
-        return Ok(has_md5(item, failed));
+        return Ok(if has_md5(item, failed) { Kept::All } else { Kept::Nothing });
     };
 
     let contents = session.client.send(&GetChangeItem {
@@ -95,12 +113,12 @@ fn repeats(session: &Session, id: u64, failed: &ChangeItem, item: &Item) -> Resu
         data_id: failed.data_id.clone(),
     })?;
     let before = contents.before.map(|it| it.content).unwrap_or_default();
-    Ok(contents.after.is_some_and(|after| keeps_edit(&before, &after.content, file)))
+    Ok(contents.after.map_or(Kept::Nothing, |after| compare_edit(&before, &after.content, file)))
 }
 
-/// Whether `later` has all the lines that the edit from `before` to `after` has added, and none
-/// that it has removed.
-fn keeps_edit(before: &str, after: &str, later: &str) -> bool {
+/// `later` keeps all of the edit from `before` to `after` if it has each line that this has added,
+/// and none that it has removed.
+fn compare_edit(before: &str, after: &str, later: &str) -> Kept {
     let mut counts = HashMap::<&str, [usize; 3]>::new();
     for (version, text) in [before, after, later].into_iter().enumerate() {
         for line in text.lines().map(str::trim_end).filter(|it| !it.is_empty()) {
@@ -108,11 +126,17 @@ fn keeps_edit(before: &str, after: &str, later: &str) -> bool {
         }
     }
 
-    let mut edited = counts.into_values().filter(|[before, after, _]| before != after).peekable();
-    edited.peek().is_some()
-        && edited.all(
-            |[before, after, later]| if after > before { later >= after } else { later <= after },
-        )
+    let edited = Vec::from_iter(counts.into_values().filter(|[before, after, _]| before != after));
+    let is_kept = |[before, after, later]: &[usize; 3]| {
+        if after > before { later >= after } else { later <= after }
+    };
+    if !edited.is_empty() && edited.iter().all(is_kept) {
+        Kept::All
+    } else if edited.iter().any(|[before, after, later]| after > before && later > before) {
+        Kept::Part
+    } else {
+        Kept::Nothing
+    }
 }
 
 #[cfg(test)]
@@ -120,13 +144,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_edit_is_kept_until_one_of_its_lines_changes() {
-        let keeps = |later| keeps_edit("limit: 200\nmode: a\n", "limit: 0\nmode: a\n", later);
+    fn an_edit_is_kept_until_its_lines_change() {
+        let kept = |later| compare_edit("limit: 200\nmode: a\n", "limit: 0\nmode: a\n", later);
 
-        assert!(keeps("limit: 0\r\nmode: b\r\n"));
-        assert!(keeps("# Note\n\nlimit: 0\nmode: a\n"));
-        assert!(!keeps("limit: 100\nmode: a\n"));
-        assert!(!keeps("limit: 200\nmode: b\n"));
-        assert!(!keeps_edit("a\nb\n", "b\na\n", "c\n"));
+        assert_eq!(kept("limit: 0\r\nmode: b\r\n"), Kept::All);
+        assert_eq!(kept("# Note\n\nlimit: 0\nmode: a\n"), Kept::All);
+        assert_eq!(kept("limit: 100\nmode: a\n"), Kept::Nothing);
+        assert_eq!(kept("limit: 200\nmode: b\n"), Kept::Nothing);
+        assert_eq!(compare_edit("a\nb\n", "b\na\n", "c\n"), Kept::Nothing);
+        assert_eq!(compare_edit("a: 1\nb: 1\n", "a: 2\nb: 2\n", "a: 2\nb: 3\n"), Kept::Part);
     }
 }
