@@ -133,12 +133,18 @@ impl Import<'_> {
 
         let policies = std::mem::take(&mut source.policies);
         for (policy, action) in policies::compare(session, policies, self.on_conflict)? {
+            let is_write = matches!(action, Action::Create | Action::Update);
+            // It would take effect before the drafts, and could spare them their approvals.
+            if is_write && plan.route() == Route::Change {
+                let remedy =
+                    "once the configs are published, import again without --propose and --rollout";
+                report.source.failures.push(format!("policy {}: {remedy}", policy.name));
+                continue;
+            }
             report.policies.push((policy.name.clone(), action));
-            source
-                .policies
-                .extend(matches!(action, Action::Create | Action::Update).then_some(policy));
+            source.policies.extend(is_write.then_some(policy));
         }
-        Ok(())
+        if source.policies.is_empty() { Ok(()) } else { policies::require_administrator(session) }
     }
 
     fn obstacle(&self, report: &Report) -> Option<&'static str> {

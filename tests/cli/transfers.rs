@@ -100,6 +100,8 @@ fn a_namespace_returns_from_a_backup_with_its_policies_and_without_accounts() {
     auth.admin_ok("DELETE", "/nacos/v3/auth/user?username=former", "");
     cli.fails(2, "import night", "--namespace");
     cli.fails(2, "import night -n report", "available: public, reports");
+    let team = cli.env("NACRE_TOKEN", &auth.create_user("team", "*:*:*", "rw"));
+    team.fails(2, "import night -n reports --dry-run", "only an administrator");
     assert_contains(&cli.ok("import night -n reports"), "configs: 2 new");
 
     let config = cli.json("config get a.yml -n reports");
@@ -113,4 +115,8 @@ fn a_namespace_returns_from_a_backup_with_its_policies_and_without_accounts() {
     assert!(!cli.ok("user list").contains("former"));
     cli.exits(1, "config get other.yml");
     assert_contains(&cli.ok("import night -n reports"), "configs: 0 new, 2 equal");
+
+    cli.ok("policy set all -n reports --approvals 3");
+    cli.exits(1, "import night -n reports --conflict overwrite --propose");
+    assert_eq!(cli.json("policy list -n reports")[0]["approvals"], 3);
 }

@@ -4,9 +4,10 @@ use crate::args::OnConflict;
 use crate::change::admin::list_policies;
 use crate::client::{STATE_PATH, Session};
 use crate::error::Error;
+use crate::request::Encoded;
 use crate::transfer::Action;
 use nacre_messages::policies::{Policy, PolicyRequest};
-use nacre_messages::requests::SetPolicy;
+use nacre_messages::requests::{GetSession, SetPolicy};
 use serde_json::Value;
 
 pub fn compare(
@@ -39,6 +40,18 @@ pub fn compare(
     Ok(policies.into_iter().map(decide).collect())
 }
 
+/// Setting a policy has no dry run.
+pub fn require_administrator(session: &Session) -> Result<(), Error> {
+    let user: Value = session.client.send_encoded(&Encoded::new(&GetSession { username: None }))?;
+    match user["administrator"] == true {
+        true => Ok(()),
+        false => Err(Error::Denied(format!(
+            "only an administrator can restore the policies of namespace {}",
+            session.namespace
+        ))),
+    }
+}
+
 /// Follows the configs, whose direct writes a policy would deny.
 pub fn set_all(session: &mut Session, namespace: &str, policies: &[Policy]) -> Result<(), Error> {
     namespace.clone_into(&mut session.namespace);
@@ -47,7 +60,7 @@ pub fn set_all(session: &mut Session, namespace: &str, policies: &[Policy]) -> R
         session.client.send_with_body(&request, &to_request(policy.clone())).map_err(|error| {
             error
                 .context(format_args!("failed to set policy {}", policy.name))
-                .with_hint("The configs are written. Repeat the import as an administrator.")
+                .with_hint("The configs are written. Repeat the import.")
         })?;
     }
     Ok(())
