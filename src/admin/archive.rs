@@ -203,6 +203,29 @@ pub fn read_files(files: Vec<(String, Vec<u8>)>) -> Result<UnpackedArchive, Arch
     unpack_entries(entries.collect(), true)
 }
 
+/// Whether a person has packed a directory. A server's archive has metadata, or else only files,
+/// which it has streamed.
+pub fn is_packed_directory(bytes: &[u8]) -> Result<bool, ArchiveError> {
+    let mut archive = open_archive(bytes, CONTENTS_BYTES_MAX)?;
+    let mut has_directory = false;
+    for at in 0..archive.len() {
+        let entry = archive.by_index_raw(at).map_err(invalid_zip_error)?;
+        if entry
+            .name_raw()
+            .rsplit(|byte| b"/\\".contains(byte))
+            .take(1)
+            .any(|it| is_metadata_file(&String::from_utf8_lossy(it)))
+        {
+            return Ok(false);
+        }
+        has_directory |= entry.is_dir();
+    }
+
+    // The flag in the first entry's header that its size follows its data.
+    let is_streamed = bytes.get(6).is_some_and(|flags| flags & 0b1000 != 0);
+    Ok(has_directory || !is_streamed)
+}
+
 /// Whether a file at the top level describes the others.
 pub fn is_metadata_file(name: &str) -> bool {
     [METADATA, OLD_METADATA].contains(&name)

@@ -1,10 +1,11 @@
 //! Reads a directory of config files. A subdirectory is a group, as in an unpacked archive.
 
+use crate::configs::Name;
 use crate::file::ConfigFile;
 use nacre_admin::archive::{self, ArchiveError};
 use nacre_remote::{is_backup_copy, type_by_extension};
 use nacre_shards::key::DEFAULT_GROUP;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -70,7 +71,28 @@ pub fn read(
     let unpacked = archive::read_files(Vec::from_iter(reader.files))?;
     let mut file = ConfigFile::from_unpacked(unpacked, namespace);
     file.failures.extend(std::mem::replace(&mut file.skipped, reader.skipped));
+    Ok(finish(file, has_types))
+}
 
+/// Applies the rules of a directory to the files of one that a person has packed.
+pub fn from_packed(mut file: ConfigFile) -> ConfigFile {
+    let names = BTreeSet::from_iter(file.configs.keys().cloned());
+    let is_leftover = |name: &Name| {
+        let has_sibling =
+            |data_id: &str| names.contains(&Name { data_id: data_id.to_owned(), ..name.clone() });
+        [&name.group, &name.data_id]
+            .iter()
+            .any(|it| it.starts_with('.') || LEFTOVERS.contains(&it.as_str()))
+            || is_backup_copy(&name.data_id, has_sibling)
+    };
+
+    for (name, _) in file.configs.extract_if(.., |name, _| is_leftover(name)) {
+        file.skipped.push(format!("file {}/{}: it is not a config", name.group, name.data_id));
+    }
+    finish(file, false)
+}
+
+fn finish(mut file: ConfigFile, has_types: bool) -> ConfigFile {
     for (name, _) in file.configs.extract_if(.., |_, it| it.content.trim().is_empty()) {
         let is_config = type_by_extension(&name.data_id) != "text";
         let lines = if is_config { &mut file.failures } else { &mut file.skipped };
@@ -79,7 +101,7 @@ pub fn read(
     // An existing config keeps its type, and a new one gets that of its extension.
     file.configs.values_mut().filter(|_| !has_types).for_each(|it| it.kind.clear());
     file.skipped.sort();
-    Ok(file)
+    file
 }
 
 impl Reader {

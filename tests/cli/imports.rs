@@ -212,3 +212,22 @@ fn an_import_fits_into_a_limited_address_space() {
     let line = format!("import http://{} --to {}", old.address(), new.address());
     assert_contains(&limited.ok(&line), "copied: 100 configs");
 }
+
+#[test]
+fn a_packed_directory_has_the_guards_of_a_directory() {
+    let (_server, cli) = start();
+    let pack = |content: &str| {
+        let mut zip = zip::ZipWriter::new(std::fs::File::create(cli.path("x.zip")).unwrap());
+        let options = zip::write::SimpleFileOptions::default();
+        for name in ["G/a.yml", "G/a.yml.old", "G/.DS_Store"] {
+            zip.start_file(name, options).unwrap();
+            std::io::Write::write_all(&mut zip, content.as_bytes()).unwrap();
+        }
+        zip.finish().unwrap();
+    };
+
+    pack("a: [");
+    cli.fails(2, "import x.zip", "invalid yaml");
+    pack("a: 1");
+    assert_contains(&cli.ok("import x.zip"), "configs: 1 new");
+}

@@ -2,6 +2,7 @@
 
 use super::{Conflict, EnvVars, Error, ImportCommand, read_file};
 use crate::cli::remote;
+use nacre_admin::archive::{self, ArchiveError};
 use nacre_admin::backup_extract;
 use nacre_migrate::file::ConfigFile;
 use nacre_migrate::side::PUBLIC;
@@ -86,8 +87,12 @@ fn read_source(
             Ok(file.into_source(SourceKind::Migration))
         }
         Some(bytes) => {
-            let file = ConfigFile::from_archive(&bytes, only_namespace()?);
-            Ok(file.map_err(|error| failed(error.to_string()))?.into_source(SourceKind::Migration))
+            let invalid = |error: ArchiveError| failed(error.to_string());
+            let file = ConfigFile::from_archive(&bytes, only_namespace()?).map_err(invalid)?;
+            Ok(match archive::is_packed_directory(&bytes).map_err(invalid)? {
+                true => directory::from_packed(file).into_source(SourceKind::Directory),
+                false => file.into_source(SourceKind::Migration),
+            })
         }
         None if is_backup => {
             let [id] = namespaces else {
