@@ -32,7 +32,9 @@ impl Garbling {
 
         let mut is_damaged =
             content.contains(char::REPLACEMENT_CHARACTER) || content.contains("???");
-        for bytes in originals(content).filter(|_| !content.is_ascii()) {
+        let once = Vec::from_iter(originals(content).filter(|_| !content.is_ascii()));
+        let twice = once.iter().filter_map(|it| str::from_utf8(it).ok()).flat_map(originals);
+        for bytes in once.iter().cloned().chain(twice) {
             if str::from_utf8(&bytes).is_ok_and(|it| Md5::digest(it) == checksum) {
                 self.proven.get_or_insert_with(|| name.clone());
             }
@@ -56,7 +58,8 @@ fn originals(content: &str) -> impl Iterator<Item = Vec<u8>> {
     };
     let encoded = ENCODINGS.into_iter().map(|it| it.encode(content));
     let encoded = encoded.filter(|(.., is_lossy)| !is_lossy).map(|(bytes, ..)| bytes.into_owned());
-    encoded.chain(content.chars().map(to_cp437).collect::<Option<Vec<u8>>>())
+    let latin_1: Option<Vec<u8>> = content.chars().map(|it| u8::try_from(it).ok()).collect();
+    encoded.chain(latin_1).chain(content.chars().map(to_cp437).collect::<Option<Vec<u8>>>())
 }
 
 /// Whether most bytes beyond ASCII form characters of three bytes. Text that was read correctly
@@ -91,6 +94,8 @@ mod tests {
         let mut contents =
             Vec::from_iter(ENCODINGS.map(|it| it.decode(CONTENT.as_bytes()).0.into_owned()));
         contents.extend([cp437.collect(), "title: ???????\nlimit: 10\n".to_owned()]);
+        let latin_1 = |text: &str| String::from_iter(text.bytes().map(char::from));
+        contents.extend([latin_1(CONTENT), latin_1(&latin_1(CONTENT))]);
         contents.push(contents[0].replace(char::REPLACEMENT_CHARACTER, "?"));
 
         assert_eq!(CP437.chars().count(), 128);
