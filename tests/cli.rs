@@ -26,6 +26,7 @@ mod reruns;
 mod risks;
 mod rollbacks;
 mod rollouts;
+mod secrets;
 mod services;
 mod sharing;
 mod sites;

@@ -207,16 +207,12 @@ fn show_change(
     let mut summary = String::new();
     let mut diffs = String::new();
     for (index, (item, contents)) in change.items.iter().zip(&contents).enumerate() {
-        let exact = key_text::unmasked_hunks(contents);
         let review = key_text::Review::new(&item.data_id, contents, show_secrets);
         summary += &format!("{}/{}\n{}", item.group_name, item.data_id, review.summary());
         diffs += &item_diff(item, contents, &mark_diff(&review.hunks));
-        if review.hunks != exact {
-            note(&format!("masks may hide differences in {}; see --show-secrets", item.data_id));
-        }
+        key_text::note_masks(&item.data_id, contents, &review.hunks);
 
-        // Programs rely on the exact diff.
-        json["items"][index]["diff"] = item_diff(item, contents, &exact).into();
+        json["items"][index]["diff"] = item_diff(item, contents, &review.hunks).into();
         json["items"][index]["keys"] = to_json(&review.keys.ok());
     }
 

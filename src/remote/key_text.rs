@@ -7,7 +7,6 @@ use nacre_messages::changes::{ItemContents, ItemVersion};
 use nacre_messages::keys::{KeyChange, KeyEntry, KeyFile, KeyItems, KeyValue};
 use nacre_reconcile::diff::unified_diff;
 use nacre_runtime::escape;
-use std::fmt::Display;
 
 pub fn file_name(file: &KeyFile) -> String {
     let name = format!("{}/{}/{}", file.namespace_id, file.group_name, file.data_id);
@@ -116,35 +115,36 @@ impl Review {
 /// The diff of two contents of a config, with its secrets masked. If the masks hide a difference,
 /// the changed keys follow.
 pub fn masked_hunks(data_id: &str, config_type: &str, texts: [&str; 2]) -> String {
-    let [before, after] = texts.map(|text| {
-        let (content, r#type) = (text.to_owned(), config_type.to_owned());
-        Some(ItemVersion { content, r#type, ..ItemVersion::default() })
-    });
-    let contents = ItemContents { digest: String::new(), before, after };
-
+    let contents = to_contents(config_type, texts);
     let review = Review::new(data_id, &contents, false);
     let is_masked = review.hunks != unmasked_hunks(&contents);
     if is_masked { format!("{}{}", review.hunks, review.summary()) } else { review.hunks }
 }
 
+pub fn to_contents(config_type: &str, texts: [&str; 2]) -> ItemContents {
+    let [before, after] = texts.map(|text| {
+        let (content, r#type) = (text.to_owned(), config_type.to_owned());
+        (!text.is_empty()).then(|| ItemVersion { content, r#type, ..ItemVersion::default() })
+    });
+    ItemContents { digest: String::new(), before, after }
+}
+
+/// The diff alone, for a command with `--show-secrets`. A note says if the masks hide anything.
+pub fn reviewed_hunks(data_id: &str, contents: &ItemContents, shows_secrets: bool) -> String {
+    let hunks = Review::new(data_id, contents, shows_secrets).hunks;
+    note_masks(data_id, contents, &hunks);
+    hunks
+}
+
+pub fn note_masks(data_id: &str, contents: &ItemContents, hunks: &str) {
+    if hunks != unmasked_hunks(contents) {
+        note(&format!("masks may hide differences in {data_id}; see --show-secrets"));
+    }
+}
+
 pub fn unmasked_hunks(ItemContents { before, after, .. }: &ItemContents) -> String {
     let [old, new] = [before, after].map(|side| side.as_ref().map_or("", |it| &it.content));
     unified_diff(old, new)
-}
-
-/// The diff of two versions of the config `name`. It is masked only if they have a private key.
-pub fn text_hunks(name: &dyn Display, [old, new]: [&str; 2], shows_secrets: bool) -> String {
-    let hunks = unified_diff(old, new);
-    let masker = report::LineMasker::new(&[old, new]);
-    if shows_secrets || !masker.has_private_key() {
-        return hunks;
-    }
-
-    let masked = mask_lines(&hunks, masker, false, |_| true);
-    if masked != hunks {
-        note(&format!("masks may hide differences in {name}; see --show-secrets"));
-    }
-    masked
 }
 
 /// Masks the lines of a diff that are no keys: comments, or all lines of a text.

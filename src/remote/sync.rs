@@ -136,8 +136,11 @@ pub fn diff(
             None => "/dev/null".to_owned(),
         };
         let texts = [old, new].map(Option::unwrap_or_default);
-        let mut unified = key_text::text_hunks(&item.key, texts, show_secrets);
-        if !unified.is_empty() {
+        let contents =
+            key_text::to_contents(item.config_type.as_deref().unwrap_or_default(), texts);
+        let mut unified = key_text::reviewed_hunks(&item.key.data_id, &contents, show_secrets);
+        // The heading stays if the masks hide all differences.
+        if texts[0] != texts[1] {
             unified = format!("--- {}\n+++ {}\n{unified}", label(origin, old), label("local", new));
         }
         text += &mark_diff(&unified);

@@ -58,7 +58,7 @@ pub enum ConfigCommand {
     Diff {
         #[command(flatten)]
         changes: DiffArgs,
-        /// Print private keys instead of masks
+        /// Print secrets instead of masks
         #[arg(long)]
         show_secrets: bool,
     },

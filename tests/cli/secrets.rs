@@ -1,0 +1,25 @@
+//! Secrets stay out of outputs, files and other namespaces unless the user asks for them.
+
+use super::support::{Cli, assert_contains, start};
+use crate::wire::auth::AuthServer;
+use std::os::unix::fs::PermissionsExt;
+
+#[test]
+fn every_diff_masks_passwords() {
+    let (_server, cli) = start();
+    cli.put_config("db.yml", "password: first\n");
+    cli.ok("config pull repository");
+    cli.put_config("db.yml", "password: rotated\n");
+    cli.write("files/db.yml", "password: example\n");
+    cli.ok("config set db.yml password=next --propose");
+
+    for (code, line) in
+        [(1, "config diff repository"), (1, "import files --dry-run"), (0, "change show 1")]
+    {
+        for format in ["", " --json"] {
+            let output = cli.exits(code, &format!("{line}{format}")).stdout;
+            assert!(output.contains("db.yml") && !output.contains("rotated"), "{line}: {output}");
+        }
+    }
+    assert_contains(&cli.exits(1, "config diff repository --show-secrets").stdout, "rotated");
+}
