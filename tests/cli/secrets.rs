@@ -23,3 +23,19 @@ fn every_diff_masks_passwords() {
     }
     assert_contains(&cli.exits(1, "config diff repository --show-secrets").stdout, "rotated");
 }
+
+#[test]
+fn promote_copies_a_secret_only_by_its_name() {
+    let (_server, cli) = start();
+    cli.ok("namespace create prod");
+    cli.put_config("a.yml", "pool: 5\npay:\n  enabled: true\n  api-secret: sandbox\n");
+    cli.put_config("a.yml -n prod", "pool: 50\n");
+
+    for line in ["a.yml --to prod", "a.yml --to-data-id b.yml --create"] {
+        cli.fails(2, &format!("config promote {line}"), "\n  pay.api-secret\n");
+    }
+    assert_eq!(cli.get_config("a.yml -n prod"), "pool: 50\n");
+
+    cli.ok("config promote a.yml pay.api-secret --to prod");
+    assert_contains(&cli.get_config("a.yml -n prod"), "sandbox");
+}

@@ -43,7 +43,7 @@ pub fn set(
     // The error does not repeat the argument, which may be a password.
     let invalid = || Error::Input("invalid argument: expected KEY=VALUE".to_owned());
     let request = edit_request(session, args, edits.collect::<Option<_>>().ok_or_else(invalid)?);
-    edit_config(session, "Set", &request, args.create, &args.submit)
+    edit_config(session, "Set", (&request, &[]), args.create, &args.submit)
 }
 
 /// Splits at the first `=` outside brackets, as in `routes[id=orders].uri=lb://orders`.
@@ -58,7 +58,7 @@ fn split_assignment(assignment: &str) -> Option<(&str, &str)> {
 pub fn unset(session: &mut Session, args: &EditArgs, keys: &[String]) -> Result<(), Error> {
     let edits = keys.iter().map(|key| new_edit(KeyAction::Remove, args.profile.as_deref(), key));
     let request = edit_request(session, args, edits.collect());
-    edit_config(session, "Remove", &request, args.create, &args.submit)
+    edit_config(session, "Remove", (&request, &[]), args.create, &args.submit)
 }
 
 fn edit_request(session: &Session, args: &EditArgs, edits: Vec<KeyEdit>) -> KeyEditRequest {
@@ -93,7 +93,7 @@ pub fn promote(session: &mut Session, args: &PromoteArgs) -> Result<(), Error> {
     let source = Some(api::same_version(&pair.after));
     let request = KeyEditRequest { target: api::same_version(&pair.before), source, edits };
     session.namespace.clone_from(&pair.before.namespace_id);
-    edit_config(session, "Promote", &request, args.create, &args.submit)
+    edit_config(session, "Promote", (&request, &args.keys), args.create, &args.submit)
 }
 
 /// A profile that only the source has usually holds its own addresses, so it must be requested.
@@ -130,7 +130,7 @@ fn missing_keys(pair: &KeyDiff, only_profile: Option<&str>) -> Vec<KeyEdit> {
 fn edit_config(
     session: &mut Session,
     verb: &str,
-    request: &KeyEditRequest,
+    (request, named_keys): (&KeyEditRequest, &[String]),
     may_create: bool,
     args: &SubmitArgs,
 ) -> Result<(), Error> {
@@ -149,13 +149,8 @@ fn edit_config(
     }
     note_overrides(session, &result, args)?;
 
-    for change in result.changes.iter().filter(|_| request.source.is_some()) {
-        if change.after.as_ref().is_some_and(|value| value.masked.is_some()) {
-            note(&format!(
-                "warning: {} gets the secret of the source",
-                key_name(&change.profile, &change.key)
-            ));
-        }
+    if request.source.is_some() {
+        reject_unnamed_secrets(&result, named_keys)?;
     }
 
     for name in &result.unresolved {
@@ -181,6 +176,24 @@ fn edit_config(
         keys.clone_from(&result.file.data_id);
     }
     submit(session, vec![result], &[], &format!("{verb} {keys}"), args)
+}
+
+/// Each environment has its own secrets, so a section or an element that holds one is not enough.
+fn reject_unnamed_secrets(result: &KeyEditResult, named_keys: &[String]) -> Result<(), Error> {
+    let secrets =
+        result.changes.iter().filter(|it| it.after.as_ref().is_some_and(|it| it.masked.is_some()));
+    let unnamed = secrets.filter(|it| !named_keys.contains(&it.key));
+    let names = Vec::from_iter(unnamed.map(|it| key_name(&it.profile, &it.key)));
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let heading = format!(
+        "{} was not changed, because it would get secrets of the source",
+        file_name(&result.file)
+    );
+    let remedy = "Give it its own values with nacre config set, or name each key to copy.";
+    Err(Error::Input(format_list(&heading, &names)).with_hint(remedy))
 }
 
 /// Names the profiles that have their own value for an edited default.
