@@ -39,3 +39,13 @@ fn promote_copies_a_secret_only_by_its_name() {
     cli.ok("config promote a.yml pay.api-secret --to prod");
     assert_contains(&cli.get_config("a.yml -n prod"), "sandbox");
 }
+
+#[test]
+fn pulled_files_are_private() {
+    let (_server, cli) = start();
+    cli.put_config("db.yml", "password: p");
+    cli.ok("config pull configs");
+
+    let file = cli.path("configs/DEFAULT_GROUP/db.yml").metadata().unwrap();
+    assert_eq!(file.permissions().mode() & 0o777, 0o600);
+}

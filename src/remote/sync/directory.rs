@@ -93,7 +93,8 @@ impl ConfigDirectory {
         content.map_err(|reason| self.error(name, reason))
     }
 
-    /// Replaces a file atomically, keeping its permissions.
+    /// Replaces a file atomically, keeping its permissions. A new one may have secrets, so it is
+    /// private.
     pub fn write(&self, name: &str, content: &[u8]) -> Result<(), Error> {
         let old = self.open_file(name)?;
         let write = || -> io::Result<()> {
@@ -101,7 +102,7 @@ impl ConfigDirectory {
             let _ = at::unlinkat(&self.file, TEMP_FILE, AtFlags::empty());
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
             let mut file =
-                File::from(at::openat(&self.file, TEMP_FILE, flags, Mode::from_raw_mode(0o666))?);
+                File::from(at::openat(&self.file, TEMP_FILE, flags, Mode::from_raw_mode(0o600))?);
             if let Some(old) = &old {
                 file.set_permissions(old.metadata()?.permissions())?;
             }
