@@ -226,7 +226,9 @@ impl Import<'_> {
         let selected = &self.options.namespaces;
         let is_selected = |item: &Item| match item.namespace() {
             Some(id) => selected.is_empty() || selected.iter().any(|it| it == id),
-            None => accounts.is_some(),
+            None => {
+                accounts.is_some_and(|[_, target]| selected.is_empty() || target.contains(item))
+            }
         };
         let unlisted = earlier.into_iter().filter(|item| !plan.imported.items.contains(item));
         let (candidates, others): (Vec<_>, Vec<_>) = unlisted.partition(is_selected);

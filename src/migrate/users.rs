@@ -1,10 +1,13 @@
 //! Reads users, roles and permissions, and copies them to the new server.
 
+mod scope;
+
 use super::http::{HttpError, Method};
 use super::item::Item;
 use super::passwords::{self, PasswordDiff, PasswordHashes};
 use super::side::{Paths, Server, array, string};
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use scope::AccountScope;
 use std::collections::BTreeSet;
 
 const PAGE_ROWS: usize = 500;
@@ -31,6 +34,8 @@ pub struct AccountDiff {
     pub passwords: PasswordDiff,
     /// See [`Accounts::take_orphans`].
     pub orphans: BTreeSet<Item>,
+    /// What the new server lacks, but would grant access outside the selected namespaces.
+    pub outside: BTreeSet<Item>,
     /// The administrators that are or become ordinary users on the new server.
     pub extra_administrators: Vec<String>,
     /// Those of `extra_administrators` that have no role on the new server.
@@ -40,10 +45,12 @@ pub struct AccountDiff {
 }
 
 impl AccountDiff {
-    /// Compares both servers. `hashes` supplies those that the old server does not reveal.
+    /// Compares both servers. `hashes` supplies those that the old server does not reveal. Unless
+    /// `namespaces` is empty, only the accounts that grant nothing outside of them count.
     pub fn new(
         [source, target]: [&Server; 2],
         hashes: &PasswordHashes,
+        namespaces: &[String],
         jobs: usize,
     ) -> Result<Self, HttpError> {
         let mut from = Accounts::load(source)?;
@@ -51,6 +58,15 @@ impl AccountDiff {
         from.users = from.users.into_iter().map(|user| hashes.complete(user)).collect();
 
         let orphans = from.take_orphans(&existing);
+        let (mut existing_items, mut outside) = (existing.removable_items(), BTreeSet::new());
+        if !namespaces.is_empty() {
+            let scope = AccountScope::new([&from, &existing], namespaces);
+            outside = from.missing_from(&existing).removable_items();
+            outside.retain(|item| !scope.includes(item));
+            existing_items.retain(|item| scope.includes(item));
+            scope.restrict(&mut from);
+        }
+
         let has_administrator = existing.users.iter().any(|user| existing.is_administrator(user));
         let is_extra = |user: &&User| {
             (user.name != FIRST_ADMINISTRATOR || has_administrator)
@@ -65,7 +81,8 @@ impl AccountDiff {
             orphans,
             without_role: extra.clone().filter(|name| !has_role(name)).collect(),
             extra_administrators: extra.collect(),
-            items: [from.removable_items(), existing.removable_items()],
+            outside,
+            items: [from.removable_items(), existing_items],
         })
     }
 }

@@ -49,3 +49,23 @@ fn pulled_files_are_private() {
     let file = cli.path("configs/DEFAULT_GROUP/db.yml").metadata().unwrap();
     assert_eq!(file.permissions().mode() & 0o777, 0o600);
 }
+
+#[test]
+fn an_import_of_one_namespace_grants_nothing_elsewhere() {
+    let [old, new] = [AuthServer::start(), AuthServer::start()];
+    for (name, resource) in [("team", "reports:*:*"), ("contractor", "prod:*:*"), ("all", "*:*:*")]
+    {
+        old.create_user(name, resource, "r");
+    }
+    old.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-team&resource=prod:*:*&action=r");
+    old.admin_ok("POST", "/nacos/v3/admin/core/namespace", "namespaceId=reports&namespaceName=r");
+    let cli = Cli::new(&new.server.address()).env("NACRE_TOKEN", &new.admin_token);
+    cli.write("token", &old.admin_token);
+
+    let plan = cli.ok(&format!("import {} --token-file token -n reports", old.server.address()));
+
+    assert_contains(&plan, "7 users, roles and permissions that reach beyond");
+    let (users, permissions) = (cli.ok("user list"), cli.ok("permission list"));
+    assert!(users.contains("team") && !users.contains("contractor"), "{users}");
+    assert!(permissions.contains("reports") && !permissions.contains("prod"), "{permissions}");
+}

@@ -59,7 +59,12 @@ impl Import<'_> {
         source: &Server,
         plan: &mut ImportPlan,
     ) -> Result<(), HttpError> {
-        let diff = match AccountDiff::new([source, self.target], self.hashes, self.options.jobs) {
+        let diff = match AccountDiff::new(
+            [source, self.target],
+            self.hashes,
+            &self.options.namespaces,
+            self.options.jobs,
+        ) {
             Ok(diff) => diff,
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => {
@@ -73,6 +78,12 @@ impl Import<'_> {
 
         let reason = "it grants nothing, because its user is deleted or its role has no members";
         plan.unsupported.extend(diff.orphans.iter().map(|item| format!("{item}: {reason}")));
+        if let count @ 1.. = diff.outside.len() {
+            plan.unsupported.push(format!(
+                "{count} users, roles and permissions that reach beyond these namespaces: only an \
+                 import without --namespace copies them"
+            ));
+        }
         if !diff.passwords.unset.is_empty() {
             let remedy = match self.target.has_import_api {
                 true => "the old server reveals no hash. Pass the hashes with --password-hashes",
@@ -134,7 +145,12 @@ impl Import<'_> {
         if plan.accounts.is_none() {
             return Ok(Vec::new());
         }
-        let diff = AccountDiff::new([self.source, self.target], self.hashes, self.options.jobs)?;
+        let diff = AccountDiff::new(
+            [self.source, self.target],
+            self.hashes,
+            &self.options.namespaces,
+            self.options.jobs,
+        )?;
 
         let passwords = &diff.passwords;
         text.push_str(&format!(
