@@ -26,11 +26,15 @@ pub(super) fn read(reader: &mut Reader<'_>, serves_configs: bool) -> Vec<Setting
         all.extend(read_webhook(reader, None, &PLUGIN_KEYS, ""));
     }
 
-    for (number, [keys @ .., namespaces]) in NUMBERS.into_iter().zip(&notifications::WEBHOOKS) {
+    for (number, [keys @ .., namespaces, content]) in
+        NUMBERS.into_iter().zip(&notifications::WEBHOOKS)
+    {
         let [url, ..] = keys;
         if reader.valid_value(url).is_some() {
             let (namespaces, _) = reader.text(namespaces);
-            all.extend(read_webhook(reader, Some(number), keys, &namespaces));
+            let has_content = reader.flag(content);
+            let settings = read_webhook(reader, Some(number), keys, &namespaces);
+            all.extend(settings.map(|settings| Settings { has_content, ..settings }));
         }
     }
     all
@@ -79,6 +83,7 @@ fn read_webhook(
         number,
         address,
         proxy: read_proxy(reader, proxy),
+        has_content: true,
         content_units_max: reader.integer(&keys::WEBHOOK_CONTENT) as usize,
         format,
         is_format_inferred: inferred.is_some(),

@@ -76,6 +76,7 @@ fn chat_services_get_their_format_and_never_a_content() {
             &format!("proxy={}", proxy.url),
             &format!("1.url=http://{url}"),
             &format!("1.format={format}"),
+            "1.content=true",
         ]);
         publish(&server);
 
@@ -83,6 +84,18 @@ fn chat_services_get_their_format_and_never_a_content() {
         assert!(request.starts_with(&format!("http://{url} ")), "{request}");
         assert!(request.contains(expected) && !request.contains(CONTENT), "{request}");
     }
+}
+
+#[test]
+fn a_receiver_gets_the_content_only_on_request() {
+    let [plain, asking] = [Recorder::start(200, ""), Recorder::start(200, "")];
+    let urls = [format!("1.url={}", plain.url), format!("2.url={}", asking.url)];
+    let server = start(&[&urls[0], &urls[1], "2.content=true"]);
+    publish(&server);
+
+    let request = plain.next_request();
+    assert!(request.contains("dataId") && !request.contains(CONTENT), "{request}");
+    assert!(asking.next_request().contains(CONTENT));
 }
 
 #[test]
@@ -122,7 +135,8 @@ fn a_saved_queue_sends_no_content_to_a_robot() {
 fn a_robot_behind_another_url_is_recognized_by_its_rejection() {
     let robot = Recorder::start(200, r#"{"code":19002,"msg":"params error"}"#);
     let own = Recorder::start(200, r#"{"code":200,"msg":"ok"}"#);
-    let server = start(&[&format!("1.url={}", robot.url), &format!("2.url={}", own.url)]);
+    let urls = [format!("1.url={}", robot.url), format!("2.url={}", own.url)];
+    let server = start(&[&urls[0], &urls[1], "1.content=true", "2.content=true"]);
 
     for is_first in [true, false] {
         publish(&server);

@@ -51,6 +51,8 @@ pub struct Settings {
     pub number: Option<&'static str>,
     pub address: WebhookAddress,
     pub proxy: Option<HttpProxy>,
+    /// Whether the event of a write has the content, unless the receiver is a chat service.
+    pub has_content: bool,
     /// Maximum length of the content in an event, in UTF-16 units.
     pub content_units_max: usize,
     pub format: Format,
@@ -71,6 +73,7 @@ impl Settings {
             number: None,
             address,
             proxy: None,
+            has_content: true,
             content_units_max,
             format: Format::Nacos,
             is_format_inferred: false,

@@ -20,6 +20,8 @@ keys! {
         "Like nacre.webhook.template-file.";
     NAMESPACES = "nacre.webhook.1.namespaces", [], ValueType::Text("namespace IDs or patterns"), "",
         "Namespaces whose events are sent. Defaults to all.";
+    CONTENT = "nacre.webhook.1.content", [], ValueType::Flag, "false",
+        "Send the content of a config with the event of its write. It may have passwords.";
     PROXY = "nacre.webhook.1.proxy", [], DEFAULT_PROXY.value_type, "",
         "HTTP proxy of this webhook. Defaults to nacre.webhook.proxy.";
     ALERT_DELAY = "nacre.naming.alerts.delay-ms", [], ms(1_000, 3_600_000), "60000",
@@ -40,13 +42,14 @@ macro_rules! numbered {
             Key { name: concat!("nacre.webhook.", $number, ".template-file"), ..TEMPLATE_FILE },
             Key { name: concat!("nacre.webhook.", $number, ".proxy"), ..PROXY },
             Key { name: concat!("nacre.webhook.", $number, ".namespaces"), ..NAMESPACES },
+            Key { name: concat!("nacre.webhook.", $number, ".content"), ..CONTENT },
         ]),*]
     };
 }
 
-pub static WEBHOOKS: [[Key; 7]; NUMBERS.len()] = numbered!(1 2 3 4 5 6 7 8);
+pub static WEBHOOKS: [[Key; 8]; NUMBERS.len()] = numbered!(1 2 3 4 5 6 7 8);
 
 pub(super) fn is_secret(key: &Key) -> bool {
     *key == row::DEFAULT_PROXY
-        || WEBHOOKS.iter().any(|[url, secret, .., proxy, _]| [url, secret, proxy].contains(&key))
+        || WEBHOOKS.iter().any(|[url, secret, .., proxy, _, _]| [url, secret, proxy].contains(&key))
 }

@@ -117,7 +117,8 @@ fn from_command(
         return None;
     }
 
-    let content = change.content.map(|content| truncate_utf16(content, settings.content_units_max));
+    let content = change.content.filter(|_| settings.has_content);
+    let content = content.map(|content| truncate_utf16(content, settings.content_units_max));
     let ConfigAttributes {
         config_type,
         encrypted_data_key: _,

@@ -66,14 +66,16 @@ pub fn send_test(queue: &Queue, at_ms: u64) -> Attempt {
     send_once(queue, &mut client, &mut event, at_ms)
 }
 
-/// Every request passes through here, so no config's content reaches a known chat service.
+/// Every request passes through here, also that of an event that an earlier run has saved.
 fn send_once(
     queue: &Queue,
     client: &mut WebhookClient<'_>,
     event: &mut Event,
     at_ms: u64,
 ) -> Attempt {
-    if queue.settings.chat_service().is_some() || queue.health.is_rejected_by_robot() {
+    let is_for_chat =
+        queue.settings.chat_service().is_some() || queue.health.is_rejected_by_robot();
+    if is_for_chat || !queue.settings.has_content {
         event.remove_content();
     }
 
