@@ -27,6 +27,8 @@ use nacre_messages::requests::{
     NamespaceParam, PreviewRollback, ReportCheck, SetPolicy, SubmitRollback,
 };
 use nacre_messages::to_json;
+use nacre_node::audit;
+use nacre_node::audit::action::{Action as AuditAction, ConfigAction, Object};
 use nacre_node::reactor::proposal;
 use nacre_node::{jobs, memory};
 use nacre_proto::code::Code;
@@ -200,6 +202,11 @@ async fn check_draft(
 ) -> Result<Json<message::Change>, CallError> {
     let session = open_session(api, input, &request.namespace, Action::Write).await?;
     let change = session.check_draft(parse_draft(&session, input, request.source)?).await?;
+    let action = ConfigAction::BatchRequest { items: change.items.len(), is_dry_run: true };
+    audit::describe_change(
+        AuditAction::Config(action),
+        Object::Namespace(session.namespace.to_owned()),
+    );
 
     let mut checked = json::summary(&api.tables, &change, &[]);
     if change.plan.is_some() {

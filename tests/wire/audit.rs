@@ -320,3 +320,17 @@ fn logins_and_credential_baselines_are_not_recorded() {
     auth.create_user("reader", "dev:*:*", "r");
     assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }
+
+#[test]
+fn the_preview_of_a_change_is_no_write() {
+    let server = Server::start_with(&["-D", "nacre.log=nacre::audit=info"]);
+    let draft = json!({ "items": [
+        { "action": "publish", "groupName": "g", "dataId": "a", "baseMd5": "", "content": "1" },
+    ] });
+    let path = "/nacos/v3/admin/cs/change/check";
+    let request = nacre_testkit::http::request(&server, "POST", path);
+    request.header("content-type", "application/json").body(draft.to_string()).send_ok();
+
+    nacre_testkit::wait::until("the record", || server.log().contains("config.batch.check"));
+    assert!(!server.log().contains("operation=\"write\""), "{}", server.log());
+}
