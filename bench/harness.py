@@ -78,7 +78,7 @@ class Setup:
     permissions: int = 0
     # For the echo, the options that give the sizes of a request and of its response.
     settings: tuple[str, ...] = ()
-    # Whether the certificate has an RSA-2048 key instead of a P-384 key.
+    # Whether the certificate has an RSA-2048 key instead of a P-256 key.
     is_rsa: bool = False
     # The nodes of a cluster share the cores.
     nodes: int = 1

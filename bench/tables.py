@@ -314,7 +314,7 @@ def tables(scale: float) -> dict[str, Table]:
     engines = {it: Setup(settings=(f"nacre.engine={it}",)) for it in ["io_uring", "epoll"]}
     security = {"neither": Setup(), "authentication and TLS": Setup(permissions=1)}
     roles = {"1 permission": Setup(permissions=1), "200 permissions": Setup(permissions=200)}
-    keys = {"P-384": Setup(permissions=1), "RSA-2048": Setup(permissions=1, is_rsa=True)}
+    keys = {"P-256": Setup(permissions=1), "RSA-2048": Setup(permissions=1, is_rsa=True)}
     echo = {"bare echo": Setup("echo", settings=KEEPALIVE_SIZES)}
     returns = {"bare echo": Setup("echo", settings=RETURN_SIZES)}
     sizes = {"1 node": Setup(), "3 nodes": Setup(nodes=3)}

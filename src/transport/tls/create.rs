@@ -3,7 +3,7 @@
 use super::{ConfigError, parse_certificates};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SerialNumber, date_time_ymd,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SerialNumber, date_time_ymd,
 };
 use std::net::IpAddr;
 use std::time::Duration;
@@ -122,6 +122,11 @@ impl Authority {
         };
         let key = match key {
             Some(pem) => parse_key(pem)?,
+            // Envoy offers only TLS 1.2 with X25519 and P-256 by default, so it rejects a server's
+            // key of rcgen's default type.
+            None if usage == ExtendedKeyUsagePurpose::ServerAuth => {
+                KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?
+            }
             None => KeyPair::generate()?,
         };
 
