@@ -177,6 +177,8 @@ impl Rebalancer {
 
     /// At the end of a window, pauses if its redirects had no effect. True for the first pause.
     fn conclude_attempt(&mut self, count: ClientCount) -> bool {
+        // The window begins with the first redirect, because some clients may not be moved yet.
+        self.attempt.take_if(|it| it.redirected == 0);
         self.attempt.iter_mut().for_each(|attempt| attempt.rounds += 1);
         let Some(attempt) = self.attempt.take_if(|it| it.rounds == WINDOW_ROUNDS) else {
             return false;

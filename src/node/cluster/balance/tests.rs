@@ -171,3 +171,14 @@ fn redirects_go_to_the_cores_that_have_clients() {
     assert_eq!(divide_among_cores(6, &[9, 0, 5, 1], 256), [5, 0, 1, 0]);
     assert_eq!(divide_among_cores(9, &[2, 0, 7], 4), [2, 0, 4]);
 }
+
+#[test]
+fn clients_that_become_movable_late_get_a_whole_window() {
+    let (mut rebalancer, peers) = (Rebalancer::default(), lights(&[0, 0]));
+    for round in 0..2 * WINDOW_ROUNDS + 3 {
+        let step = rebalancer.next_step(light(30), &peers);
+        rebalancer.record_redirects(u64::from(round >= 2 * WINDOW_ROUNDS - 3));
+
+        assert_ne!(step, RebalanceStep::BackOff, "round {round}");
+    }
+}
