@@ -1,5 +1,6 @@
 //! A password reset on one node revokes tokens and closes connections on all of them.
 
+use nacre_testkit::lag::Frozen;
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::wait::{until, until_some};
 use nacre_testkit::{grpc, http};
@@ -69,9 +70,11 @@ fn members_learn_a_verified_password_and_none_accepts_it_after_a_change() {
     let grant: Value = serde_json::from_str(&log_in(&nodes, 0, "one-1").unwrap()).unwrap();
     let token = grant["accessToken"].as_str().unwrap();
     let reset = format!("/v3/auth/user?username=nacos&newPassword=two-2&accessToken={token}");
+    let frozen = Frozen::new(&nodes.nodes[2]);
     until_some("the reset", || send(&nodes, 1, "PUT", &reset));
-    for node in 0..3 {
-        until("the old password is rejected", || log_in(&nodes, node, "one-1").is_none());
+    drop(frozen);
+    for node in [2, 1, 0] {
+        assert_eq!(log_in(&nodes, node, "one-1"), None, "node {node}");
         until_some("the new one is accepted", || log_in(&nodes, node, "two-2"));
         assert_eq!(log_in(&nodes, node, "one-1"), None, "node {node}");
     }

@@ -11,8 +11,10 @@ use bytes::Bytes;
 use nacre_auth::authenticator::Grant;
 use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
+use nacre_node::reactor::read_barrier::ReadError;
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_proto::code::Code;
+use nacre_runtime::executor::{lateness, with_timeout};
 use nacre_shards::auth::Denial;
 use nacre_shards::auth::identities::Secret;
 use nacre_shards::durable::answer;
@@ -23,7 +25,12 @@ use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
+use nacre_types::absence::RECONNECT_MS;
 use serde_json::json;
+use std::time::Duration;
+
+/// How long a login waits for a quorum. An SDK gives up after 3 s.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The response to a request that is denied, in the format of Nacos' web framework.
 pub fn denial_reply(denial: Denial, path: &str) -> Reply {
@@ -42,6 +49,7 @@ pub fn forbidden_reply(input: &Input<'_>, explained: &CallError) -> Reply {
 
 /// Issues an access token in exchange for a user name and password, or for a valid token.
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
+    Box::pin(await_latest_users(api)).await?;
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
     let record = |denial: &Denial| client_problems::record_denial(api, input, None, *denial);
@@ -65,6 +73,19 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     }
     client_problems::record_login(api, input, &login.user);
     Ok(login_reply(&login))
+}
+
+/// Waits for the changes of passwords that other members have acknowledged. Clients must be able
+/// to log in without a quorum, so only a node that may have slept through such a change insists.
+async fn await_latest_users(api: &Api) -> Result<(), CallError> {
+    let is_needed = api.tables.is_ready() && api.authenticator.policy().is_enabled();
+    let Some(barrier) = api.read_barrier.as_ref().filter(|_| is_needed) else { return Ok(()) };
+
+    let result = with_timeout(CONFIRMATION_TIMEOUT, barrier.wait()).await;
+    match result.unwrap_or(Err(ReadError::Unconfirmed)) {
+        Err(_) if lateness().was_late_within(RECONNECT_MS) => Ok(barrier.wait().await?),
+        _ => Ok(()),
+    }
 }
 
 /// Rejects an LDAP user whose name differs from an existing one only in case. A case-insensitive
