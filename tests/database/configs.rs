@@ -147,6 +147,17 @@ pub fn gray_releases_sync_both_ways(engine: &mut DatabaseServer) {
     assert_eq!(removed.status, 200, "{}", removed.text());
     wait_for_content(&node, "c", Some("formal"));
     assert_eq!(engine.sql("SELECT COUNT(*) FROM config_info_gray"), ["0"]);
+
+    publish_ok(&node, "deleted", "formal");
+    nacos::add_beta(engine, "public", "deleted", "gray", "127.0.0.1");
+    wait_for_content(&node, "deleted", Some("gray"));
+    let batch = r#"{"items": [{"action": "delete", "groupName": "g", "dataId": "deleted",
+        "baseMd5": "c9dcb1b8cccc8c6dc2a5d40cd5b1d010"}]}"#;
+    let (target, lines) = ("/nacos/v3/admin/cs/config/batch", "content-type: application/json\r\n");
+    assert_eq!(send_with(&node, "POST", target, lines, batch.as_bytes()).status, 200);
+    wait_for_content(&node, "deleted", None);
+    assert_eq!(engine.sql("SELECT COUNT(*) FROM config_info_gray"), ["0"]);
+
     let target = "/nacos/v3/admin/cs/config/gray?dataId=c&groupName=g&grayName=local";
     let form = "content=labelled&grayVersion=1.1.0&grayRuleExp=ClientIp%3D127.0.0.1%7C%7Ca%3Db";
     assert_eq!(call(&node, "POST", target, form).status, 200);
