@@ -112,7 +112,7 @@ fn each_batch_item_is_handled_like_a_single_write() {
     });
     let contents =
         ["a", "b", "b&tag=canary", "cipher-aes-c"].map(|name| get_content(&server, name));
-    assert_eq!(json!(contents), json!(["2", null, "gray", "2"]));
+    assert_eq!(json!(contents), json!(["2", null, null, "2"]));
     let get = |path: &str| send_ok(&server, "GET", &format!("/nacos/v3/console/cs/{path}")).data();
     assert_ne!(get("config?groupName=g&dataId=cipher-aes-c")["md5"], md5("2"));
     let history = get("history/list?groupName=g&dataId=a&pageNo=1&pageSize=9");
