@@ -41,6 +41,8 @@ pub(super) struct AdmissionLimit {
     limit: Option<f64>,
     turn_ms: u64,
     running_since_ms: u64,
+    /// Whether most calls of the last period have belonged to a flood.
+    is_flooded: bool,
     period: Period,
 }
 
@@ -64,6 +66,11 @@ impl AdmissionLimit {
         }
     }
 
+    /// Returns the lag for which new clients are held back. Doing so would not slow a flood down.
+    pub fn counted_lag_ms(&self, lag_ms: u64) -> u64 {
+        if self.is_flooded { 0 } else { lag_ms }
+    }
+
     /// Call this in each turn. Returns the limit, if there is one.
     pub fn update(&mut self, now_ms: u64, input: AdmissionInput) -> Option<AcceptRate> {
         if now_ms > std::mem::replace(&mut self.turn_ms, now_ms) + STALL_MS {
@@ -74,6 +81,7 @@ impl AdmissionLimit {
         self.period.was_crowded |= input.is_crowded;
 
         if now_ms >= self.period.started_ms + PERIOD_MS {
+            self.is_flooded = self.period.flood_calls > self.period.ordinary_calls;
             self.limit = self.next_limit(now_ms, input);
             self.period = Period {
                 started_ms: now_ms,
@@ -86,8 +94,8 @@ impl AdmissionLimit {
     }
 
     fn next_limit(&self, now_ms: u64, input: AdmissionInput) -> Option<f64> {
-        let Period { was_crowded, ordinary_calls, flood_calls, .. } = self.period;
-        let lag_ms = if flood_calls > ordinary_calls { 0 } else { self.period.highest_lag_ms };
+        let was_crowded = self.period.was_crowded;
+        let lag_ms = self.counted_lag_ms(self.period.highest_lag_ms);
         let seconds = (now_ms - self.period.started_ms) as f64 / 1e3;
         let admitted = (input.accepted - self.period.accepted_before) as f64 / seconds;
 
@@ -171,11 +179,13 @@ mod tests {
         core.calls_per_read = 9;
         for _burst in 0..3 {
             assert_eq!(core.run(3_000, 900, true), f64::INFINITY);
+            assert_eq!(core.limit.counted_lag_ms(900), 0);
             core.run(1_000, 0, true);
         }
 
         core.calls_per_read = 1;
         assert!(core.run(1_000, 900, true).is_finite());
+        assert_eq!(core.limit.counted_lag_ms(900), 900);
 
         core.calls_per_read = 9;
         assert_eq!(core.run(5_000, 900, true), f64::INFINITY);

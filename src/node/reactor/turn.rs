@@ -209,7 +209,8 @@ impl Reactor {
             accepted: self.engine.sends().counters().accepted,
             cpu_us,
         };
-        let rate = match AcceptRate::for_lag(input.lag_ms) {
+        let counted_lag_ms = self.core_state.admission.counted_lag_ms(input.lag_ms);
+        let rate = match AcceptRate::for_lag(counted_lag_ms) {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             Some(rate) => rate,
             None if is_behind => AcceptRate::BUSY,
