@@ -459,8 +459,8 @@ impl OwnerState {
     pub fn next_output_ms(&self) -> Option<u64> {
         let views = self.services.next_delivery_ms();
         let subscribers = self.subscribers.next_build_ms();
-        let calls = self.distro.as_ref().and_then(DistroState::call_deadline_ms);
-        [views, subscribers, calls].into_iter().flatten().min()
+        let links = self.distro.as_ref().and_then(DistroState::next_output_ms);
+        [views, subscribers, links].into_iter().flatten().min()
     }
 
     pub fn has_pending_output(&self) -> bool {

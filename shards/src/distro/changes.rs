@@ -3,6 +3,7 @@
 
 use super::REPLY_BYTES;
 use super::item::{self, Items, Origin};
+use super::limits::MOVES_HELD_MAX;
 use super::link::SlotRange;
 use crate::key::{ClientKey, Core, ServiceKey};
 use crate::limits::RETAINED_CAPACITY;
@@ -71,6 +72,13 @@ impl ChangeQueue {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Whether all changes are moves, and too few to be worth a message.
+    pub fn has_only_few_moves(&self) -> bool {
+        self.ordinary.is_empty()
+            && self.urgent.len() < MOVES_HELD_MAX
+            && self.urgent.iter().all(|it| matches!(it.change, Change::Moved { .. }))
     }
 
     pub fn push(&mut self, service: &ServiceKey, change: Change) {

@@ -5,7 +5,7 @@ use super::ForwardedCall;
 use super::changes::{ChangeQueue, Encoder};
 use super::digests::SlotDigests;
 use super::item::{self, Items};
-use super::limits::{LINK_CHANGES_MIN, PEER_CHANGES_MAX, STALE_QUEUE_MS};
+use super::limits::{LINK_CHANGES_MIN, MOVE_BATCH_MS, PEER_CHANGES_MAX, STALE_QUEUE_MS};
 use super::link::{LinkPeer, LinkReply, LinkReport, SlotRange};
 use super::link_calls::{CallOutcome, CallQueue};
 use super::message::{EncodedDigests, SyncResponse};
@@ -32,6 +32,9 @@ pub struct CoreLinks<W> {
     is_stopping: bool,
     /// The core's total stall time at the last check.
     stalled_ms: u64,
+    /// Until when moves are collected, and whether an idle link has some.
+    next_moves_ms: u64,
+    has_held_moves: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,6 +112,10 @@ impl<W> OutgoingLink<W> {
         self.changes.len() > share.max(LINK_CHANGES_MIN)
     }
 
+    fn may_wait_for_more_moves(&self) -> bool {
+        !self.is_comparison_due && self.repair.is_none() && self.changes.has_only_few_moves()
+    }
+
     /// Encodes the next batch of changes, and the digests if they are due and no change is left.
     fn encode_batch(&mut self, core: Core, state: &LocalState<'_>) {
         let sends_flags_alone = self.peer.accepts_short_forms;
@@ -143,6 +150,8 @@ impl<W> CoreLinks<W> {
             is_ready: false,
             is_stopping: false,
             stalled_ms: 0,
+            next_moves_ms: 0,
+            has_held_moves: false,
         }
     }
 
@@ -258,13 +267,30 @@ impl<W> CoreLinks<W> {
     }
 
     /// Encodes a message for each link that has nothing else to send.
-    pub fn encode_for_idle_links(&mut self, state: &LocalState<'_>) {
+    pub fn encode_for_idle_links(&mut self, now_ms: u64, state: &LocalState<'_>) {
+        let is_collecting = now_ms < self.next_moves_ms;
+        self.has_held_moves = false;
+
         for link in self.outgoing.values_mut() {
             let has_work = link.is_comparison_due || !link.changes.is_empty();
-            if has_work && link.waiter.is_some() && link.queue.queued_bytes() == 0 {
-                link.encode_batch(self.core, state);
+            if !has_work || link.waiter.is_none() || link.queue.queued_bytes() > 0 {
+                continue;
             }
+
+            if link.may_wait_for_more_moves() {
+                if is_collecting {
+                    self.has_held_moves = true;
+                    continue;
+                }
+                self.next_moves_ms = now_ms + MOVE_BATCH_MS;
+            }
+            link.encode_batch(self.core, state);
         }
+    }
+
+    /// The time at which [`Self::encode_for_idle_links`] releases the moves that it has held back.
+    pub fn held_moves_due_ms(&self) -> Option<u64> {
+        self.has_held_moves.then_some(self.next_moves_ms)
     }
 
     pub fn has_work(&self) -> bool {

@@ -5,6 +5,11 @@
 pub const PEER_CHANGES_MAX: usize = 1 << 19;
 pub const LINK_CHANGES_MIN: usize = 1 << 15;
 
+/// After a message of only moves, further moves wait this long, unless they reach this number.
+/// The peers still list those instances, and one message for many is cheaper and is compressed.
+pub const MOVE_BATCH_MS: u64 = 20;
+pub const MOVES_HELD_MAX: usize = 64;
+
 /// Maximum concurrent link handshakes of one node: half of the peer port's handshake limit.
 pub const LINK_HANDSHAKES_MAX: usize = 16;
 

@@ -2,7 +2,7 @@
 //! the `instances` file. The instances of a service repeat most of their bytes.
 //!
 //! Single changes are not compressed, because that would cost as much as their registration.
-//! Changes form a large batch only while their link is behind, as when clients move.
+//! Changes form a large batch only while their link is behind, or while clients move.
 
 use super::limits::MESSAGE_BYTES_MAX;
 use bytes::Bytes;

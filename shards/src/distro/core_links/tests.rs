@@ -1,8 +1,11 @@
 use super::*;
 use crate::distro::changes::Change;
+use crate::distro::limits::MOVES_HELD_MAX;
 use crate::distro::{SlotItem, message};
-use crate::key::{CoreMap, ServiceKey};
+use crate::key::{ClientKey, CoreMap, ServiceKey};
+use crate::naming::host::Publication;
 use ahash::RandomState;
+use std::sync::Arc;
 
 const LOW_SLOTS: SlotRange = SlotRange { first: 0, end: 2 };
 const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
@@ -28,12 +31,17 @@ fn open_two_idle_links() -> CoreLinks<u32> {
 }
 
 fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
-    links.encode_for_idle_links(&LocalState {
+    replies_at(links, 0)
+}
+
+fn replies_at(links: &mut CoreLinks<u32>, now_ms: u64) -> Vec<(u32, LinkReply)> {
+    let state = LocalState {
         services: &Services::new(RandomState::new()),
         digests: &SlotDigests::new(CoreMap { cores: 1 }, Core(0)),
         served_revision: 7,
         clock_ms: 8,
-    });
+    };
+    links.encode_for_idle_links(now_ms, &state);
 
     let mut replies = Vec::new();
     links.take_replies(0, |task, reply| replies.push((task, reply)));
@@ -45,11 +53,15 @@ fn change_item(slot: u16, bytes: usize) -> SlotItem {
 }
 
 fn queue_items(links: &mut CoreLinks<u32>, slot: u16, count: usize) {
+    queue_changes(links, slot, count, &Change::Item(change_item(slot, 1).1));
+}
+
+fn queue_changes(links: &mut CoreLinks<u32>, slot: u16, count: usize, change: &Change) {
     let mut services = (0..).map(|n| ServiceKey::from_valid("public", "g", &format!("s{n}")));
     let service = services.find(|it| it.slot() == u32::from(slot)).unwrap();
 
     let mut changes = ChangeQueue::default();
-    (0..count).for_each(|_| changes.push(&service, Change::Item(change_item(slot, 1).1)));
+    (0..count).for_each(|_| changes.push(&service, change.clone()));
     links.queue_changes(&changes, false);
 }
 
@@ -68,6 +80,34 @@ fn link_sends_only_digests_and_changes_of_its_slots() {
     let high = [&item::encode_preamble(2, 7, 8)[..], &[change_item(3, 1)]].concat();
     assert_eq!(Vec::from_iter(sent), [(low, Some((0, 2))), (high, Some((2, 2)))]);
     assert!(!links.has_work());
+}
+
+#[test]
+fn moves_that_follow_another_are_collected_but_delay_no_other_change() {
+    let mut links = open_two_idle_links();
+    let client = ClientKey::Heartbeats { slot: 0, generation: 0 };
+    let publication = Arc::new(Publication::Batch([].into()));
+    let moved = Change::Moved { client, version: 1, publication };
+
+    // Queues changes, and returns how many are sent and when the others are due.
+    let mut send = |now_ms, count, change: &Change| {
+        queue_changes(&mut links, 0, count, change);
+        let mut sent = 0;
+        if let Some((link, LinkReply::Send(bytes))) = replies_at(&mut links, now_ms).pop() {
+            sent = message::decode(bytes).unwrap().0.len() - item::encode_preamble(0, 0, 0).len();
+            links.wait_for_message(link, None, link);
+        }
+        (sent, links.held_moves_due_ms())
+    };
+
+    let due_ms = 100 + MOVE_BATCH_MS;
+    assert_eq!(send(100, 1, &moved), (1, None));
+    assert_eq!(send(101, 2, &moved), (0, Some(due_ms)));
+    assert_eq!(send(102, 1, &Change::Removed { client }), (3, None));
+    assert_eq!(send(103, MOVES_HELD_MAX, &moved), (MOVES_HELD_MAX, None));
+
+    assert_eq!(send(104, 2, &moved), (0, Some(due_ms)));
+    assert_eq!(send(due_ms, 0, &moved), (2, None));
 }
 
 #[test]

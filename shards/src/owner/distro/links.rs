@@ -97,9 +97,10 @@ impl DistroState {
         batch.calls.iter().all(|(slot, _)| slots.contains(*slot)).then_some(batch)
     }
 
-    /// The time at which [`Self::drain_output`] gives up a heartbeat on a link.
-    pub fn call_deadline_ms(&self) -> Option<u64> {
-        if self.pending_calls.is_empty() { None } else { self.links.call_deadline_ms() }
+    /// The time at which [`Self::drain_output`] gives up a heartbeat on a link, or sends moves.
+    pub fn next_output_ms(&self) -> Option<u64> {
+        let call = if self.pending_calls.is_empty() { None } else { self.links.call_deadline_ms() };
+        call.into_iter().chain(self.links.held_moves_due_ms()).min()
     }
 
     pub(super) fn finish_link_calls(&mut self, now_ms: u64, out: &mut Vec<Effect>) {
@@ -123,17 +124,19 @@ impl DistroState {
                 self.links.queue_changes(changes, is_comparison_due)
             });
         }
-        if !self.links.has_work() {
+        let are_moves_due = self.links.held_moves_due_ms().is_some_and(|it| it <= cx.now.tick_ms);
+        if !self.links.has_work() && !are_moves_due {
             return;
         }
 
         let Some(exchange) = cx.services.distro() else { return };
-        self.links.encode_for_idle_links(&LocalState {
+        let state = LocalState {
             services: cx.services,
             digests: exchange.local_digests(),
             served_revision: cx.services.highest_revision(),
             clock_ms: exchange.clock_ms(cx.now),
-        });
+        };
+        self.links.encode_for_idle_links(cx.now.tick_ms, &state);
         while let Some((link, slots, after)) = self.links.next_link_to_repair()
             && let Reply::Slots { items, next } =
                 full_slots_page(cx.env.core, cx.services, slots, after)
