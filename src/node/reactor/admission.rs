@@ -2,7 +2,7 @@
 //!
 //! The current lag alone is a poor guide: it dips whenever a pass ends, and a new client causes
 //! most of its work later. So the limit falls with the highest lag of a period, and rises slowly.
-//! The lag from a flood of requests does not count against the crowd.
+//! The lag from a flood of requests does not count against the crowd, up to a bound.
 
 use nacre_runtime::engine::AcceptRate;
 use nacre_types::lag::TOLERATED_LAG_MS;
@@ -22,6 +22,10 @@ const STALL_MS: u64 = 1_000;
 
 /// An SDK mostly waits for each response. More calls than this in one read belong to a flood.
 const CALLS_PER_READ_MAX: usize = 2;
+
+/// The most lag that is attributed to a flood. A lag spans up to two passes over the sockets, and
+/// a request waits for one, so this is a wait of about 2 s. SDKs time out after 3 s.
+const FLOOD_LAG_MS_MAX: u64 = 4_000;
 
 /// What a core observes in one turn.
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +72,7 @@ impl AdmissionLimit {
 
     /// Returns the lag for which new clients are held back. Doing so would not slow a flood down.
     pub fn counted_lag_ms(&self, lag_ms: u64) -> u64 {
-        if self.is_flooded { 0 } else { lag_ms }
+        if self.is_flooded { lag_ms.saturating_sub(FLOOD_LAG_MS_MAX) } else { lag_ms }
     }
 
     /// Call this in each turn. Returns the limit, if there is one.
@@ -189,6 +193,14 @@ mod tests {
 
         core.calls_per_read = 9;
         assert_eq!(core.run(5_000, 900, true), f64::INFINITY);
+    }
+
+    #[test]
+    fn only_a_bounded_lag_is_attributed_to_a_flood() {
+        let mut core = Core::new(20);
+        core.calls_per_read = 9;
+        assert_eq!(core.run(3_000, FLOOD_LAG_MS_MAX, true), f64::INFINITY);
+        assert!(core.run(2_000, FLOOD_LAG_MS_MAX + 1_000, true).is_finite());
     }
 
     #[test]
