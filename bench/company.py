@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness import RUN_SECONDS_MAX, SETTLE_SECONDS, Figures, Server, metric, read_result
-from launcher import RunError, start_nodes
+from launcher import Node, RunError, start_nodes
 
 UNCHANGING = ["--deploy-rate=0", "--publish-rate=0", "--warmup=0s", "--settle=0s"]
 IDLE_SECONDS = 5
@@ -70,16 +70,39 @@ def holding(server: Server, arguments: list[str], out: Path) -> Iterator[None]:
         yield
 
 
-def logins(server: Server, arguments: list[str], out: Path) -> Figures:
-    """A login storm on a node that knows the passwords, and on one that has just started."""
-    known = server.generate(arguments, out)
+def only_node(server: Server, node: Node) -> Server:
+    """Directs the load at one node, and counts only its CPU."""
+    setup = replace(server.setup, nodes=1, port=node.port)
+    return replace(server, setup=setup, nodes=[node], data=server.data.with_name(str(node.port)))
 
-    [node] = server.nodes
+
+def restart_last_node(server: Server) -> Server:
+    node = server.nodes[-1]
     node.stop()
     start_nodes(node)
-    cold = server.generate([*arguments, "--logins=storm"], out / "cold")
+    return only_node(server, node)
+
+
+def logins(server: Server, arguments: list[str], out: Path) -> Figures:
+    """A login storm on a node that knows the passwords, and on one that has just restarted."""
+    known = only_node(server, server.nodes[0]).generate(arguments, out)
+    cold = restart_last_node(server).generate([*arguments, "--logins=storm"], out / "cold")
 
     return known | {f"cold_{name}": value for name, value in cold.items()}
+
+
+def fleet_after_restart(server: Server, arguments: list[str], out: Path) -> Figures:
+    """The CPU that a restarted node needs to start a known fleet, including its logins."""
+    arguments = [*arguments, *UNCHANGING, "--hold=1s"]
+    only_node(server, server.nodes[0]).generate(arguments, out / "known")
+
+    restarted = restart_last_node(server)
+    restarted.wait_until_idle()
+    cpu_before = restarted.cpu_seconds()
+    with during(started_fleet(restarted, [*arguments, "--logins=storm"], out), out) as figures:
+        cpu_seconds = restarted.cpu_seconds() - cpu_before
+
+    return figures | {"cpu_ms_per_process": cpu_seconds * 1e3 / figures["processes"]}
 
 
 def member_restart(server: Server, arguments: list[str], out: Path) -> Figures:

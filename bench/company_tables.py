@@ -57,10 +57,15 @@ class CompanyWorkloads(Workloads):
         rows = [
             Row(f"{clients:,} logins of known users, s", "storm_logins_s"),
             Row("… rejected", "storm_logins_rejected"),
-            Row("the same on a node that has just started, s", "cold_storm_logins_s"),
+            Row("the same after a restart of the node, s", "cold_storm_logins_s"),
             Row("… rejected", "cold_storm_logins_rejected"),
         ]
         return Workload(arguments, rows, needs_new_server=True, measure=company.logins)
+
+    def fleet_after_restart(self) -> Workload:
+        row = Row("start of a fleet after a restart: CPU per process, ms", "cpu_ms_per_process")
+        measure = company.fleet_after_restart
+        return Workload(self.company(0.05, ""), [row], needs_new_server=True, measure=measure)
 
     def pages(self) -> Workload:
         arguments = self.company(1, "--logins per-user")
@@ -129,6 +134,10 @@ def company_tables(scale: float) -> dict[str, Table]:
     small = {"nacre": Setup(settings=("nacre.shards=16", "nacre.memory.limit=256MiB"))}
     clusters = releases("nacre.cluster.balance=false", "nacre.connection.idle-ms=900000", nodes=3)
     shards = {f"nacre.shards={it}": Setup(settings=(f"nacre.shards={it}",)) for it in [1, 64]}
+    restarted = {
+        "standalone node": Setup(cores=2, permissions=1),
+        "member of three": Setup(cores=2, permissions=1, nodes=3),
+    }
     sized = {
         name: Setup(settings=("nacre.shards=4", f"nacre.memory.limit={limit}"), options=options)
         for name, (options, limit) in SIZED_FLEETS.items()
@@ -148,7 +157,7 @@ def company_tables(scale: float) -> dict[str, Table]:
         "company-full": Table(limited, [load.running(1)]),
         "applications": Table({"nacre": Setup()}, [load.application_pages()]),
         "pages": Table(limited, [load.pages()]),
-        "logins": Table({"nacre": Setup(cores=2, permissions=1)}, [load.logins()]),
+        "logins": Table(restarted, [load.logins(), load.fleet_after_restart()]),
         "metadata": Table(releases(), metadata),
         "compressions": Table(small, compressions),
         "restart": Table(clusters, [load.restart(0.1), load.restart(1)]),
